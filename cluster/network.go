@@ -106,7 +106,8 @@ func (p *peerServer) onVisible(from raft.ServerID, all []transport.VisibleIndex)
 }
 
 // newSnapshotSource returns the server that sends snapshots of local replicas to other nodes.
-func newSnapshotSource(host *shard.Host, replicas *replicaSet, bytesPerSecond int64) *transfer.Source {
+func newSnapshotSource(host *shard.Host, replicas *replicaSet) *transfer.Source {
+	scheduler := host.Workers.Scheduler
 	return transfer.NewSource(transfer.SourceConfig{
 		Open: func(id storage.ShardID) (*storage.Snapshot, error) {
 			if r := replicas.replica(uint32(id)); r != nil {
@@ -114,11 +115,10 @@ func newSnapshotSource(host *shard.Host, replicas *replicaSet, bytesPerSecond in
 			}
 			return nil, transfer.ErrNoShard
 		},
-		Pace: func(ctx context.Context, bytes int) error {
-			return host.Workers.Scheduler.WaitBytes(ctx, background.Copy, bytes, background.NoLimit)
-		},
-		Cores: host.Workers.Scheduler.CopyCores, HasRoom: host.Disk.HasRoom,
-		BytesPerSecond: max(bytesPerSecond, 0), Clock: host.Clock.Base, Logger: host.Log,
+		NewPace:    func() func(context.Context) error { return scheduler.Worker(background.Copy).Pace },
+		WaitToSend: func(ctx context.Context, bytes int) error { return scheduler.WaitToSend(ctx, background.Copy, bytes) },
+		Cores:      scheduler.CopyCores, HasRoom: host.Disk.HasRoom,
+		Idle: shard.CopyStallTimeout, Clock: host.Clock.Base, Logger: host.Log,
 	})
 }
 

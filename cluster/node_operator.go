@@ -104,12 +104,8 @@ func (n *Node) ReloadKeys(ctx context.Context) error { return n.dir.ReloadKeys(c
 // Encryption returns the encryption status of the node's files.
 func (n *Node) Encryption() (datadir.EncryptionStatus, error) { return n.dir.Encryption() }
 
-// SetCopyRate changes [Config.CopyBytesPerSecond], including for transfers in progress. The node must have been started
-// with a limit.
-func (n *Node) SetCopyRate(bytesPerSecond int64) {
-	n.Scheduler().SetCopyRate(bytesPerSecond)
-	n.snapshots.SetRate(bytesPerSecond)
-}
+// SetCopyRate changes [Config.CopyBytesPerSecond], including for transfers in progress.
+func (n *Node) SetCopyRate(bytesPerSecond int64) { n.Scheduler().SetCopyRate(bytesPerSecond) }
 
 // DeclineLeases sets whether the node holds no read lease, even as a leader. Its linearizable reads then confirm the
 // leader, and writes stop waiting for it within [LeaseDuration]. It still grants and honours other nodes' leases.

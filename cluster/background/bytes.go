@@ -14,6 +14,8 @@ const NoLimit time.Duration = math.MaxInt64
 const (
 	// byteCost estimates the CPU time to read, encode and send one byte of records: a core handles 20 MB a second.
 	byteCost = 50 * time.Nanosecond
+	// sendCost is the same for encrypting and sending a byte that has been prepared.
+	sendCost = 2 * time.Nanosecond
 	// copyBurst is how much unused time the copy rate makes up for later.
 	copyBurst = 50 * time.Millisecond
 	// copyDebt bounds how long callers are delayed by bytes that others took without waiting in full.
@@ -22,15 +24,15 @@ const (
 	copyRatePerCore = 32 << 20
 )
 
-// SetCopyRate limits the bytes per second of all callers of WaitBytes together. Zero or less means no limit. The rate
-// protects disks and networks, and therefore also applies to an idle node.
+// SetCopyRate limits the bytes per second of all callers of WaitBytes and WaitToSend together. Zero or less means no
+// limit. The rate protects disks and networks, and therefore also applies to an idle node.
 func (s *Scheduler) SetCopyRate(bytesPerSecond int64) {
 	s.copies.SetRate(bytesPerSecond)
 	s.copyRate.Store(bytesPerSecond)
 }
 
-// CopyCores returns the number of cores that a copy may use to reach the copy rate. WaitBytes still keeps their total
-// within the share.
+// CopyCores returns the number of cores that a copy may use to reach the copy rate. The share still limits their
+// total.
 func (s *Scheduler) CopyCores() int {
 	if s == nil {
 		return 1
@@ -45,12 +47,21 @@ func (s *Scheduler) CopyCores() int {
 // WaitBytes waits until both the copy rate and the share allow work on the given number of bytes, but no longer than
 // limit. It returns an error only if ctx has ended.
 func (s *Scheduler) WaitBytes(ctx context.Context, kind Kind, bytes int, limit time.Duration) error {
+	return s.waitBytes(ctx, kind, bytes, byteCost, limit)
+}
+
+// WaitToSend is like WaitBytes, for bytes whose preparation a [Worker] has already paid for.
+func (s *Scheduler) WaitToSend(ctx context.Context, kind Kind, bytes int) error {
+	return s.waitBytes(ctx, kind, bytes, sendCost, NoLimit)
+}
+
+func (s *Scheduler) waitBytes(ctx context.Context, kind Kind, bytes int, costPerByte, limit time.Duration) error {
 	if s == nil || bytes == 0 {
 		return context.Cause(ctx)
 	}
 	began := time.Now()
 	wait := min(s.copies.Reserve(began, bytes), limit)
-	if err := s.SpendWithin(ctx, kind, time.Duration(bytes)*byteCost, limit); err != nil {
+	if err := s.SpendWithin(ctx, kind, time.Duration(bytes)*costPerByte, limit); err != nil {
 		return err
 	}
 	if wait -= time.Since(began); wait >= time.Millisecond {

@@ -78,6 +78,7 @@ type Host struct {
 	refresher refresher
 	chooser   detour.Chooser
 	failover  failover
+	pulls     pulls
 	failed    func(*Replica, error)
 
 	voter       voter

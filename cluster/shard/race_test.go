@@ -28,8 +28,9 @@ type scatteredEnv struct {
 	serve func(req []byte) ([]byte, error)
 }
 
-func (*scatteredEnv) Alive(placement.Server) bool { return true }
-func (*scatteredEnv) Centre(node string) string   { return node }
+func (*scatteredEnv) Alive(placement.Server) bool      { return true }
+func (*scatteredEnv) Loads() map[string]placement.Load { return nil }
+func (*scatteredEnv) Centre(node string) string        { return node }
 
 func (*scatteredEnv) ShortestRoundTrip(server string) (time.Duration, bool) {
 	return time.Duration(server[0]-'a') * 10 * time.Millisecond, true

@@ -1,12 +1,14 @@
 package shard
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net"
 	"slices"
 	"strconv"
+	"sync"
 
 	"vertebra/cluster/transfer"
 	"vertebra/consensus/transport"
@@ -69,10 +71,12 @@ func (r *Replica) pull(atLeast uint64) (*storage.Importer, storage.Manifest, err
 	ctx, abandon := context.WithCancelCause(r.Ctx)
 	defer abandon(nil)
 	from := &SnapshotSources{Replica: r}
+	defer r.Host.pulls.move(r.ID, "")
 	gauge := r.Host.Counts.pulledBytes.WithLabelValues(strconv.Itoa(int(r.ID)))
 	return transfer.Pull(ctx, from.dial, r.Host.Store, transfer.PullRequest{
 		Shard: storage.ShardID(r.ID), MinIndex: atLeast, Clock: r.Clock.Base, Logger: r.Host.Log,
 		Cores: r.Host.Workers.Scheduler.CopyCores, HasRoom: func() bool { return !r.Host.Disk.IsReadOnly() },
+		HasAlternative: from.hasAlternative,
 	}, func(p transfer.Progress) {
 		from.recordProgress(p)
 		gauge.Set(float64(p.Bytes))
@@ -83,7 +87,8 @@ func (r *Replica) pull(atLeast uint64) (*storage.Importer, storage.Manifest, err
 }
 
 // SnapshotSources chooses the replica from which to pull a snapshot, nearest first. After a disconnection it retries
-// the same source, which still has the missing parts, unless a second connection fails without progress.
+// the same source, which still has the missing parts, unless a second connection fails without progress. Unless a
+// neighbour has the shard, it avoids a source from which the node is pulling another, so that a repair uses all of them.
 type SnapshotSources struct {
 	Replica *Replica
 	asked   string         // the last server dialled
@@ -97,6 +102,9 @@ type SnapshotSources struct {
 func (s *SnapshotSources) recordProgress(p transfer.Progress) {
 	if p.LastErr == nil {
 		return
+	}
+	if errors.Is(p.LastErr, transfer.ErrBusy) && s.isNeighbour(s.asked) {
+		return // its turn will come, and a copy from another data centre would load the link between them
 	}
 	if p.Received > s.received {
 		s.received, s.broken = p.Received, 0
@@ -112,12 +120,36 @@ func (s *SnapshotSources) recordProgress(p transfer.Progress) {
 	}
 }
 
-func (s *SnapshotSources) dial(ctx context.Context, head []byte) (net.Conn, error) {
+// isNeighbour reports whether a server is in this node's data centre.
+func (s *SnapshotSources) isNeighbour(server string) bool {
+	return s.Replica.Host.CentreOfServer(server) == s.Replica.Host.DataCentre
+}
+
+// hasAlternative reports whether the next dial goes to another source, which has not failed yet.
+func (s *SnapshotSources) hasAlternative() bool {
+	servers := s.Servers()
+	return len(servers) > 0 && servers[0] != s.asked && s.failed[servers[0]] == 0
+}
+
+// choose returns the source for the next dial, or "" if there is none, and records that the node pulls from it.
+func (s *SnapshotSources) choose() string {
+	pulls := &s.Replica.Host.pulls
+	pulls.choosing.Lock()
+	defer pulls.choosing.Unlock()
 	servers := s.Servers()
 	if len(servers) == 0 {
+		return ""
+	}
+	pulls.move(s.Replica.ID, servers[0])
+	return servers[0]
+}
+
+func (s *SnapshotSources) dial(ctx context.Context, head []byte) (net.Conn, error) {
+	server := s.choose()
+	if server == "" {
 		return nil, transport.ErrPeerDown
 	}
-	s.asked = servers[0]
+	s.asked = server
 	conn, err := s.Replica.Host.Peers.Stream(ctx, s.asked, StreamSnapshot, head)
 	if err == nil {
 		s.Replica.copying.connected()
@@ -149,6 +181,51 @@ func (s *SnapshotSources) Servers() (servers []string) {
 		}
 		return s.failed[server]
 	}
-	slices.SortStableFunc(servers, func(a, b string) int { return worse(a) - worse(b) })
+	// A pull that has begun stays with its source, which has its snapshot open.
+	shared := func(server string) int {
+		if server == s.asked {
+			return -1
+		}
+		if s.isNeighbour(server) {
+			return 0
+		}
+		return s.Replica.Host.pulls.count(server)
+	}
+	slices.SortStableFunc(servers, func(a, b string) int { return cmp.Or(worse(a)-worse(b), shared(a)-shared(b)) })
 	return servers
+}
+
+// pulls holds the source of each shard that a node is pulling. It is safe for concurrent use.
+type pulls struct {
+	// choosing is held while a pull chooses its source, so that two that begin together see each other.
+	choosing sync.Mutex
+
+	mu      sync.Mutex
+	sources map[ShardID]string
+}
+
+// move records a shard's source, or that its pull has ended if server is "".
+func (p *pulls) move(id ShardID, server string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if server == "" {
+		delete(p.sources, id)
+		return
+	}
+	if p.sources == nil {
+		p.sources = map[ShardID]string{}
+	}
+	p.sources[id] = server
+}
+
+// count returns the number of data shards that are pulled from a server. The control group is too small to matter.
+func (p *pulls) count(server string) (count int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for id, source := range p.sources {
+		if id != 0 && source == server {
+			count++
+		}
+	}
+	return count
 }

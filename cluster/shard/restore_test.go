@@ -24,13 +24,38 @@ func TestSnapshotSourceFailover(t *testing.T) {
 		"it sends only keep-alives":    {[]transfer.Progress{{Received: 1, LastErr: transfer.ErrStalled}}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := SnapshotSources{asked: "a"}
+			s := SnapshotSources{Replica: &Replica{Host: new(scatteredEnv).newTable(1).Host}, asked: "a@1"}
 			for _, p := range c.progress {
 				s.recordProgress(p)
 			}
-			if left := s.failed["a"] > 0; left != c.left {
+			if left := s.failed["a@1"] > 0; left != c.left {
 				t.Errorf("it is left: %v, want %v", left, c.left)
 			}
 		})
+	}
+}
+
+// The replicas of shards 1 and 6 are on b, c and d, in the order of their distance.
+func TestSnapshotSourcesOfConcurrentPulls(t *testing.T) {
+	busy := transfer.Progress{LastErr: &transfer.RemoteError{Reason: transfer.ErrBusy}}
+	for name, c := range map[string]struct{ centre, second, afterBusy string }{
+		"a repair":              {"self", "c@1", "d@1"},
+		"a move to a neighbour": {"b", "b@1", "b@1"},
+	} {
+		table := new(scatteredEnv).newTable(6)
+		table.Host.DataCentre = c.centre
+		pull := func(id ShardID) *SnapshotSources {
+			s := &SnapshotSources{Replica: &Replica{Host: table.Host, Shard: table.ShardByID(id), ID: id}}
+			s.asked = s.choose()
+			return s
+		}
+		first, second := pull(1), pull(6)
+		if first.asked != "b@1" || second.asked != c.second || first.choose() != first.asked {
+			t.Errorf("%s: the pulls use %s and %s", name, first.asked, second.asked)
+		}
+		second.recordProgress(busy)
+		if moves := second.hasAlternative(); second.choose() != c.afterBusy || moves != (c.afterBusy != c.second) {
+			t.Errorf("%s: after a rejection, the second pull uses %s; at once: %v", name, second.choose(), moves)
+		}
 	}
 }

@@ -51,12 +51,13 @@ func TestPartsAreBuiltInParallel(t *testing.T) {
 				}
 				d := &pipeDialer{peer: "n2", source: newSource(t, from, func(config *SourceConfig) {
 					config.Cores = func() int { return c.source }
-					config.Pace = func(context.Context, int) error {
+					pace := func(context.Context) error {
 						count(1)
 						time.Sleep(time.Second)
 						count(-1)
 						return nil
 					}
+					config.NewPace = func() func(context.Context) error { return pace }
 				})}
 				request := quick()
 				request.Cores = func() int { return c.receiver }
@@ -76,13 +77,17 @@ func TestCoresShareTheRate(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		const rate = 100_000
 		from, to, cores := spreadReplica(t), newReplica(t, 0), func() int { return 6 }
-		d := &pipeDialer{peer: "n2", source: newSource(t, from, func(c *SourceConfig) { c.BytesPerSecond, c.Cores = rate, cores })}
+		d := &pipeDialer{peer: "n2", source: newSource(t, from, func(c *SourceConfig) {
+			sendAt(c, rate)
+			c.Cores = cores
+		})}
 		start := time.Now()
-		_, m, err := Pull(t.Context(), d.dial, to.store, PullRequest{Shard: testShard, Cores: cores}, nil)
+		var sent uint64
+		_, _, err := Pull(t.Context(), d.dial, to.store, PullRequest{Shard: testShard, Cores: cores}, func(p Progress) { sent = p.Received })
 		must(t, err)
 		d.all.Wait()
-		if took, least := time.Since(start), time.Duration(m.Bytes())*time.Second/rate; took < least {
-			t.Errorf("%d bytes took %v, want at least %v", m.Bytes(), took, least)
+		if took, least := time.Since(start), time.Duration(sent)*time.Second/rate*9/10; took < least {
+			t.Errorf("%d bytes took %v, want at least %v", sent, took, least)
 		}
 	})
 }

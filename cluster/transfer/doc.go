@@ -4,8 +4,8 @@
 //     commit.
 //   - A broken connection loses only the parts in flight. The source keeps its snapshot open for a while and the
 //     receiver stores parts on disk, so a pull resumes after a disconnection or a crash.
-//   - A transfer never blocks log application at either end. All pulls from a source share its rate limits for reading
-//     and sending.
+//   - A transfer never blocks log application at either end. All pulls from a source share its limit on the bytes that
+//     are sent, and its scans are limited by their CPU time.
 //   - Both sides send keepalives, so that the peer and the transport can distinguish slow from dead.
 //   - Open snapshots, pulls, buffered parts, frames and messages are all bounded.
 //   - Errors and logs contain shard IDs, counts and sizes, but never keys or values.

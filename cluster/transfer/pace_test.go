@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"vertebra/consensus/pacing"
 	"vertebra/lab/wan"
 	"vertebra/storage"
 	"vertebra/storage/record"
@@ -22,30 +23,6 @@ func largeReplica(t testing.TB, records int) *replica {
 		must(t, err)
 	}
 	return r
-}
-
-func TestWaitBytes(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		b := newLimiter(1000)
-		start := time.Now()
-		for range 50 {
-			must(t, waitBytes(t.Context(), systemClock{}, b, 100))
-		}
-		if took := time.Since(start); took != 4900*time.Millisecond {
-			t.Errorf("5000 bytes at 1000 a second took %v", took)
-		}
-		time.Sleep(time.Hour)
-		start = time.Now()
-		must(t, waitBytes(t.Context(), systemClock{}, b, 1000))
-		if took := time.Since(start); took != 900*time.Millisecond {
-			t.Errorf("what was not used in an hour is used at once: %v", took)
-		}
-		ctx, cancel := context.WithCancelCause(t.Context())
-		time.AfterFunc(time.Second, func() { cancel(ErrReplaced) })
-		if err := waitBytes(ctx, systemClock{}, b, 1e6); err != ErrReplaced {
-			t.Errorf("ended with %v", err)
-		}
-	})
 }
 
 // meter records the time and size of each write.
@@ -88,12 +65,35 @@ func (c *meteredConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
+// sendAt limits the bytes that a source sends in a second.
+func sendAt(c *SourceConfig, rate int64) {
+	limiter := pacing.NewByteLimiter(100*time.Millisecond, 0)
+	limiter.SetRate(rate)
+	c.WaitToSend = func(ctx context.Context, bytes int) error {
+		pacing.Sleep(ctx, limiter.Reserve(time.Now(), bytes))
+		return context.Cause(ctx)
+	}
+}
+
+// strideBytes is how much a scan reads between two calls of its pace.
+const strideBytes = 256 << 10
+
+// scanAt makes each scan of a source read a number of bytes in a second.
+func scanAt(c *SourceConfig, rate time.Duration) {
+	c.NewPace = func() func(context.Context) error {
+		return func(ctx context.Context) error {
+			pacing.Sleep(ctx, strideBytes*time.Second/rate)
+			return context.Cause(ctx)
+		}
+	}
+}
+
 // A disconnection cancels the building of a part, but not of the manifest, which the next connection reuses.
 func TestDisconnectDuringBuild(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		from := largeReplica(t, 200)
 		const rate = 100_000
-		source := newSource(t, from, func(c *SourceConfig) { c.BytesPerSecond = rate })
+		source := newSource(t, from, func(c *SourceConfig) { scanAt(c, rate) })
 		d := &pipeDialer{source: source, peer: "n2"}
 		start := time.Now()
 		conn, err := d.dial(t.Context(), request{testShard, 0}.encode())
@@ -104,7 +104,7 @@ func TestDisconnectDuringBuild(t *testing.T) {
 		expectHeld(t, source, 1, 0)
 		end := stuck(t, d, request{testShard, 0})
 		whole := time.Since(start)
-		if want := from.snapshotBytes(t) * uint64(time.Second) / rate / manifestSpeedup; whole < 10*time.Second || uint64(whole) > want*11/10 {
+		if want := from.snapshotBytes(t) * uint64(time.Second) / rate; whole < 10*time.Second || uint64(whole) > want*11/10 {
 			t.Errorf("the manifest was there after %v of %v", whole, time.Duration(want))
 		}
 		end()
@@ -142,11 +142,11 @@ func (r *replica) snapshotBytes(t testing.TB) uint64 {
 // Concurrent pulls share the rate limit, and keepalives preserve their connections while they are throttled.
 func TestThrottle(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		from := largeReplica(t, 200)
+		from := largeReplica(t, 500)
 		const rate = 100_000
 		var sent meter
 		metered := func(_ int, a, b net.Conn) (net.Conn, net.Conn) { return &meteredConn{a, &sent}, b }
-		d := &pipeDialer{source: newSource(t, from, func(c *SourceConfig) { c.BytesPerSecond = rate }), peer: "n2", wrap: metered}
+		d := &pipeDialer{source: newSource(t, from, func(c *SourceConfig) { sendAt(c, rate) }), peer: "n2", wrap: metered}
 		other := &pipeDialer{source: d.source, peer: "n3", wrap: metered}
 		ended := make(chan error, 2)
 		start := time.Now()
@@ -154,20 +154,20 @@ func TestThrottle(t *testing.T) {
 		for _, d := range []*pipeDialer{d, other} {
 			to := newReplica(t, 0)
 			go func() {
-				_, m, err := Pull(t.Context(), d.dial, to.store, PullRequest{Shard: testShard}, nil)
-				if d.peer == "n2" {
-					bytes = m.Bytes()
-				}
+				_, _, err := Pull(t.Context(), d.dial, to.store, PullRequest{Shard: testShard}, func(p Progress) {
+					if d.peer == "n2" {
+						bytes = p.Received
+					}
+				})
 				ended <- err
 			}()
 		}
 		must(t, <-ended)
 		must(t, <-ended)
-		// The shard is read three times: quickly for the shared manifest, and once per pull. A final partial stride is not
-		// throttled.
-		took, want := time.Since(start), time.Duration(2*bytes+bytes/manifestSpeedup)*time.Second/rate
+		// Only the bytes that are sent count, however much more is read.
+		took, want := time.Since(start), time.Duration(2*bytes)*time.Second/rate
 		if took > want*11/10 || took < want*8/10 || took < 20*time.Second {
-			t.Errorf("3 times %d bytes took %v, want about %v", bytes, took, want)
+			t.Errorf("twice %d bytes took %v, want about %v", bytes, took, want)
 		}
 		d.all.Wait()
 		other.all.Wait()

@@ -26,6 +26,10 @@ type PullRequest struct {
 	// on a full disk.
 	HasRoom func() bool
 
+	// If set, HasAlternative reports after a rejection whether the next dial goes to another source, so that the pull
+	// need not wait for as long as the rejection asks.
+	HasAlternative func() bool
+
 	// Backoff is the initial reconnection delay. It doubles with each failure up to MaxBackoff, and resets when a part
 	// arrives. The defaults are 100 ms and 5 s.
 	Backoff, MaxBackoff time.Duration
@@ -124,7 +128,8 @@ func (p *pullState) run(ctx context.Context) error {
 			backoff = p.request.Backoff
 		}
 		wait := backoff - time.Duration(p.request.Jitter()*float64(backoff)/2)
-		if refused, ok := errors.AsType[*RemoteError](err); ok {
+		staying := p.request.HasAlternative == nil || !p.request.HasAlternative()
+		if refused, ok := errors.AsType[*RemoteError](err); ok && staying {
 			wait = max(wait, refused.RetryAfter)
 		}
 		pacing.SleepOn(ctx, p.request.Clock, wait)

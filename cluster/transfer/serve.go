@@ -125,7 +125,7 @@ func (s *serveSession) buildParts(ctx context.Context, start func(func() error))
 
 // sendParts sends the manifest and then each part as it is built.
 func (s *serveSession) sendParts(ctx context.Context) error {
-	pace := func(bytes int) error { return waitBytes(ctx, s.source.config.Clock, s.source.sends, bytes) }
+	pace := func(bytes int) error { return s.source.config.WaitToSend(ctx, bytes) }
 	select {
 	case <-s.held.manifestReady:
 	case <-ctx.Done():

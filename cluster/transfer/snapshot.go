@@ -1,7 +1,6 @@
 package transfer
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,7 +21,7 @@ type sharedSnapshot struct {
 
 	users  int           // guarded by Source.mu; includes the manifest builder
 	reused chan struct{} // guarded by Source.mu; non-nil while idle, then closed
-	until  time.Time     // guarded by Source.mu; expiry time while idle
+	until  time.Time     // guarded by Source.mu; while idle, the end of its guaranteed time
 	bad    bool          // guarded by Source.mu; excluded from new pulls
 
 	manifestReady chan struct{} // closed once manifest and err are set
@@ -66,15 +65,14 @@ func (s *Source) acquire(r request) (*sharedSnapshot, error) {
 		return newest, nil
 	}
 	s.dropIdle(func(h *sharedSnapshot) bool { return h.shard == r.shard })
+	s.dropIdle(func(h *sharedSnapshot) bool {
+		return len(s.held) >= s.config.Limit && !s.config.Clock.Now().Before(h.until)
+	})
 	if len(s.held) >= s.config.Limit {
 		return nil, &RemoteError{Reason: ErrBusy, RetryAfter: s.retryAfter()}
 	}
 	return s.open(r)
 }
-
-// manifestSpeedup is how many times faster than the copy rate a manifest is computed. That scan builds and sends nothing,
-// so it takes about a third of the CPU time of the parts.
-const manifestSpeedup = 3
 
 func (s *Source) open(r request) (*sharedSnapshot, error) {
 	snapshot, err := s.config.Open(r.shard)
@@ -97,7 +95,7 @@ func (s *Source) open(r request) (*sharedSnapshot, error) {
 	// Finish the manifest even if the pull disconnects: it takes a full scan, and the receiver will retry.
 	s.working.Go(func() {
 		var m storage.Manifest
-		err := h.read(s.ctx, manifestSpeedup, func(pace func(int) error) (err error) {
+		err := h.read(s.ctx, func(pace func(int) error) (err error) {
 			snapshot.Pace = pace
 			m, err = snapshot.Manifest()
 			return err
@@ -118,15 +116,15 @@ func (h *sharedSnapshot) elapsed() int64 { return int64(h.source.config.Clock.No
 
 // part builds one part of the snapshot.
 func (h *sharedSnapshot) part(ctx context.Context, number int) (content []byte, err error) {
-	err = h.read(ctx, 1, func(pace func(int) error) error {
+	err = h.read(ctx, func(pace func(int) error) error {
 		content, err = h.snapshot.PacedPart(number, pace)
 		return err
 	})
 	return content, err
 }
 
-// read waits for a core and runs scan, whose pace function throttles it to speedup times the copy rate.
-func (h *sharedSnapshot) read(ctx context.Context, speedup int, scan func(pace func(bytes int) error) error) error {
+// read waits for a core and runs scan, whose pace function limits its CPU time.
+func (h *sharedSnapshot) read(ctx context.Context, scan func(pace func(bytes int) error) error) error {
 	began := new(atomic.Int64)
 	for left := h.enter(began); left != nil; left = h.enter(began) {
 		select {
@@ -140,10 +138,14 @@ func (h *sharedSnapshot) read(ctx context.Context, speedup int, scan func(pace f
 		return err
 	}
 	began.Store(h.elapsed())
-	return scan(func(bytes int) error {
+	pace := h.source.config.NewPace()
+	return scan(func(int) error {
 		began.Store(0)
 		defer func() { began.Store(h.elapsed()) }()
-		return cmp.Or(h.source.config.Pace(ctx, bytes/speedup), h.checkRoom())
+		if err := pace(ctx); err != nil {
+			return err
+		}
+		return h.checkRoom()
 	})
 }
 
@@ -207,21 +209,32 @@ func (s *Source) release(h *sharedSnapshot, how releaseReason) {
 	case h.bad || s.closed || how == done:
 		s.drop(h)
 	default:
-		h.until = s.config.Clock.Now().Add(s.config.Idle)
+		h.until = s.config.Clock.Now().Add(min(s.config.Idle, guaranteedIdle))
 		h.reused = make(chan struct{})
 		reused := h.reused
-		s.working.Go(func() {
-			select {
-			case <-s.config.Clock.After(s.config.Idle):
-			case <-s.ctx.Done():
-			case <-reused:
-				return
-			}
-			s.mu.Lock()
-			defer s.mu.Unlock()
-			s.dropIdle(func(idle *sharedSnapshot) bool { return idle == h && idle.reused == reused })
-		})
+		s.working.Go(func() { s.expire(h, reused) })
 	}
+}
+
+// guaranteedIdle is how long an idle snapshot is kept although its place or its disk space is needed.
+const guaranteedIdle = time.Minute
+
+// expire closes an idle snapshot after the idle timeout, or earlier if the disk is short of space, unless it is reused.
+func (s *Source) expire(h *sharedSnapshot, reused chan struct{}) {
+	for left := s.config.Idle; left > 0 && s.ctx.Err() == nil; left -= guaranteedIdle {
+		select {
+		case <-s.config.Clock.After(min(left, guaranteedIdle)):
+		case <-s.ctx.Done():
+		case <-reused:
+			return
+		}
+		if !s.config.HasRoom() {
+			break
+		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.dropIdle(func(idle *sharedSnapshot) bool { return idle == h && idle.reused == reused })
 }
 
 // dropIdle closes the idle snapshots for which pick returns true. The caller must hold s.mu.

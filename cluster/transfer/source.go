@@ -9,7 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"vertebra/consensus/pacing"
 	"vertebra/storage"
 )
 
@@ -21,12 +20,11 @@ type SourceConfig struct {
 	// Open takes a snapshot of a local shard, or returns ErrNoShard. The source closes the snapshot. Open is called
 	// with the source's lock held, so it must return quickly and must not call the source.
 	Open func(shard storage.ShardID) (*storage.Snapshot, error)
-	// BytesPerSecond limits both the uncompressed read rate and, separately, the send rate of all pulls combined. A
-	// transfer reads the shard twice. 0 means unlimited.
-	BytesPerSecond int64
-	// If set, Pace replaces BytesPerSecond for reads. It blocks until the given number of bytes may be read, and an
-	// error aborts the read.
-	Pace func(ctx context.Context, bytes int) error
+	// If set, NewPace is called as a scan of the shard begins. The scan calls the result after each stride, which may
+	// block to limit its CPU time. An error aborts the scan. A transfer scans the shard twice.
+	NewPace func() func(context.Context) error
+	// If set, WaitToSend blocks until the given number of bytes may be sent. An error aborts the pull.
+	WaitToSend func(ctx context.Context, bytes int) error
 	// If set, Cores returns the number of parts of a snapshot that may be built at once. It is called for each part,
 	// and must not block.
 	Cores func() int
@@ -34,7 +32,8 @@ type SourceConfig struct {
 	// block. A snapshot is closed when that stops being true, but one that was opened without room is completed,
 	// because the copy may be what frees the disk.
 	HasRoom func() bool
-	// Idle is how long an unused snapshot stays open; the default is 1 min.
+	// Idle is how long an unused snapshot stays open; the default is 1 min. After a minute, it is closed if
+	// another needs its place or the disk its space.
 	Idle time.Duration
 	// Limit is the maximum number of open snapshots; the default is 2. Each pins files that compaction would delete.
 	Limit  int
@@ -47,7 +46,6 @@ type SourceConfig struct {
 // for concurrent use.
 type Source struct {
 	config  SourceConfig
-	sends   *pacing.ByteLimiter
 	ctx     context.Context // cancelled with ErrClosed
 	end     context.CancelCauseFunc
 	working sync.WaitGroup // goroutines that may use a snapshot
@@ -82,11 +80,13 @@ func NewSource(config SourceConfig) *Source {
 	if config.HasRoom == nil {
 		config.HasRoom = func() bool { return true }
 	}
-	if config.Pace == nil {
-		reads := newLimiter(config.BytesPerSecond)
-		config.Pace = func(ctx context.Context, bytes int) error { return waitBytes(ctx, config.Clock, reads, bytes) }
+	if config.NewPace == nil {
+		config.NewPace = func() func(context.Context) error { return context.Cause }
 	}
-	s := &Source{config: config, sends: newLimiter(config.BytesPerSecond), pulls: make(map[pullKey]*pull)}
+	if config.WaitToSend == nil {
+		config.WaitToSend = func(ctx context.Context, _ int) error { return context.Cause(ctx) }
+	}
+	s := &Source{config: config, pulls: make(map[pullKey]*pull)}
 	s.ctx, s.end = context.WithCancelCause(context.Background())
 	return s
 }

@@ -192,6 +192,35 @@ func TestIdle(t *testing.T) {
 	})
 }
 
+// A long idle timeout lets a receiver restart, but holds neither another pull nor the disk for more than a minute.
+func TestLongIdle(t *testing.T) {
+	for _, demand := range []string{"none", "another pull", "disk space"} {
+		bubble(t, func(t *testing.T) {
+			from := newReplica(t, 40)
+			source := newSource(t, from, func(c *SourceConfig) {
+				c.Idle, c.Limit = 10*time.Minute, 1
+				c.HasRoom = func() bool { return demand != "disk space" }
+				c.Open = func(storage.ShardID) (*storage.Snapshot, error) { return from.snapshot(testShard) }
+			})
+			d := &pipeDialer{source: source, peer: "n2"}
+			pullSome(t, d, newReplica(t, 0), 2)
+			d.all.Wait()
+			time.Sleep(5 * time.Minute)
+			switch demand {
+			case "none":
+				expectHeld(t, source, 1, 1)
+			case "disk space":
+				expectHeld(t, source, 0, 0)
+			default:
+				end := stuck(t, d, request{testShard + 1, 0})
+				expectHeld(t, source, 1, 0)
+				end()
+				d.all.Wait()
+			}
+		})
+	}
+}
+
 // stuck starts a receiver that reads the manifest and then sends only keepalives.
 func stuck(t *testing.T, d *pipeDialer, r request) (end func()) {
 	t.Helper()
@@ -314,7 +343,9 @@ func TestReplaced(t *testing.T) {
 func TestClose(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		from := newReplica(t, 20)
-		source := NewSource(SourceConfig{Open: from.snapshot, BytesPerSecond: 100})
+		config := SourceConfig{Open: from.snapshot}
+		sendAt(&config, 10)
+		source := NewSource(config)
 		d := &pipeDialer{source: source, peer: "n2"}
 		to := newReplica(t, 0)
 		ctx, cancel := context.WithCancel(t.Context())
