@@ -48,7 +48,7 @@ func findings(r outcome.Run) (warnings []string) {
 		}
 		for _, s := range p.Servers {
 			if s.Restarted {
-				warnings = append(warnings, p.Name+": "+s.Name+" stopped or restarted: its earlier resource use is not counted")
+				warnings = append(warnings, restartWarning(r, p, s.Name))
 			}
 		}
 	}
@@ -57,4 +57,13 @@ func findings(r outcome.Run) (warnings []string) {
 			fmt.Sprintf("idle clients started operations more than %v late: the generator is short of CPU", late))
 	}
 	return warnings
+}
+
+// restartWarning returns the warning about a node that restarted in a phase. It names the phase only if there are several.
+func restartWarning(r outcome.Run, p outcome.Phase, node string) string {
+	warning := "the node " + node + " stopped or restarted, so the CPU time and memory that it used before are not counted"
+	if len(r.Phases) > 1 {
+		return p.Name + ": " + warning
+	}
+	return warning
 }

@@ -75,7 +75,7 @@ func TestFindings(t *testing.T) {
 	p.Operations[0].Stale, p.Operations[1].Retries = 2, 5
 	p.Servers = []outcome.Process{{Name: "n1"}, {Name: "n2", Restarted: true}}
 	warnings := strings.Join(findings(outcome.Run{Phases: []outcome.Phase{p}}), "\n")
-	for _, want := range []string{"7 operations could not be sent", "more than 20", "2 reads were staler", "p: n2 stopped", "5 retries"} {
+	for _, want := range []string{"7 operations could not be sent", "more than 20", "2 reads were staler", "the node n2 stopped", "5 retries"} {
 		if !strings.Contains(warnings, want) {
 			t.Errorf("%q is not in %q", want, warnings)
 		}
