@@ -122,6 +122,13 @@ func (d *diskMonitor) space() (free, used uint64) {
 	return d.freeBytes, d.usedBytes
 }
 
+// room returns the bytes that fit before the node stops accepting writes, unless the disk has no known size.
+func (d *diskMonitor) room() (bytes uint64, known bool) {
+	free, used := d.space()
+	floor, _, _ := d.thresholds.Levels(free + used)
+	return free - min(free, floor), free+used > 0
+}
+
 // writeAbandoned returns a channel that is closed if the node closes while a write is waiting for space.
 func (d *diskMonitor) writeAbandoned() <-chan struct{} { return d.abandoned.Done() }
 

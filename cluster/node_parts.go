@@ -110,6 +110,7 @@ func (n *Node) controlConfig() control.Config {
 		Follow:      c.Follow,
 		Stalled:     n.disk.stalledFor,
 		Notices:     n.notices,
+		Room:        n.disk.room,
 
 		// Without leases a write does not wait for the farthest replica, as the planner's costs assume.
 		SpreadLeaders: c.SpreadLeaders || !c.ReadLeases,

@@ -256,3 +256,10 @@ func (s *Shard) DiskBytes() uint64 {
 	n, _ := s.db.EstimateDiskUsage(records.low, records.high) // disk errors are reported elsewhere
 	return n
 }
+
+// PostingBytes estimates the disk space used by the shard's postings, and by their copies in the node's directory.
+func (s *Shard) PostingBytes() uint64 {
+	postings := spaceSpan(spacePosting, s.id)
+	n, _ := s.db.EstimateDiskUsage(postings.low, postings.high) // disk errors are reported elsewhere
+	return 2 * n
+}

@@ -38,6 +38,8 @@ type Config struct {
 	// Load returns the node's load, and Notices its problems. Both are called frequently and concurrently.
 	Load    func() membership.Load
 	Notices func() []placement.Problem
+	// If set, Room returns the bytes that fit before the node stops accepting writes, unless the disk has no size.
+	Room func() (bytes uint64, known bool)
 	// Stalled returns the age of the node's oldest unfinished append or apply.
 	Stalled func() time.Duration
 	// ConfigureTransport installs the node's handlers in the transport configuration.

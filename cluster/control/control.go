@@ -3,9 +3,11 @@ package control
 import (
 	"context"
 	"encoding/binary"
+	"sync/atomic"
 	"time"
 
 	"vertebra/cluster/jobs"
+	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
 	"vertebra/storage/record"
 )
@@ -39,6 +41,11 @@ type Control struct {
 	steps        *stepRunner
 	planner      *planner
 	changed      <-chan struct{} // wakes planLoop when the directory changes
+
+	// sizes is written by measureLoop, history by planLoop, and space by each status. All are nil until then.
+	sizes   atomic.Pointer[shardSizes]
+	history atomic.Pointer[placement.MoveHistory]
+	space   atomic.Pointer[placement.Space]
 }
 
 // New creates a Control. The caller passes Connections and Directory to [shard.Host.SetCluster], and
@@ -90,6 +97,7 @@ func (g *Control) StartLoops() {
 	}
 	g.startup.rejoinGossip(g.Host.Background.Ctx) // now including the addresses in the control group
 	g.Monitor.start()
+	g.Host.Background.Run(func() { g.measureLoop(g.Host.Background.Ctx) })
 	if g.config.Exchange != nil {
 		g.Host.Background.Run(func() { g.exchangeLoop(g.Host.Background.Ctx, g.config.Exchange) })
 	}

@@ -272,7 +272,9 @@ func founderOf(m membership.Member) placement.Node {
 // planInitial computes the initial placement, identically on every bootstrap node, so that raft groups can open before
 // the control group exists.
 func (s *startup) planInitial(formed formation) error {
-	first, err := placement.Initial(formed.Founders, shardsOf(shard.FirstClaims(formed.Shards)), formed.Settings)
+	settings := formed.Settings
+	settings.CountReplicas = true // a node of any release must get the same result, and the first shards are equal
+	first, err := placement.Initial(formed.Founders, shardsOf(shard.FirstClaims(formed.Shards)), settings)
 	if err != nil {
 		return err
 	}

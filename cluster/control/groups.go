@@ -32,6 +32,10 @@ type groupsResponse struct {
 	Behind []placement.ShardID `json:"behind,omitempty"`
 	// Copies lists the node's replicas that are being copied.
 	Copies []placement.Copy `json:"copies,omitempty"`
+	// Disk is nil if the size of the node's disk is not known.
+	Disk *placement.DiskReport `json:"disk,omitempty"`
+	// Index is nil unless the node is building a search index.
+	Index *placement.IndexReport `json:"index,omitempty"`
 }
 
 // groups builds this node's report. It omits groups with an uncommitted configuration, which could still be rolled
@@ -41,8 +45,11 @@ func (g *Control) groups() (report groupsResponse) {
 	report.Origins = map[shard.ShardID]map[string]float64{}
 	report.Notices, report.Health = g.config.Notices(), g.Monitor.report()
 	report.Locality, report.Copies = g.locality(), g.copies(self.Node)
-	for _, backlog := range g.Jobs.Backlogs.Report() {
-		report.Backlogs = append(report.Backlogs, placement.Backlog(backlog))
+	report.Disk, report.Index = g.diskReport(), g.indexReport()
+	for _, b := range g.Jobs.Backlogs.Report() {
+		report.Backlogs = append(report.Backlogs, placement.Backlog{
+			Kind: b.Kind, Items: b.Items, PerSecond: b.PerSecond, SecondsLeft: b.SecondsLeft,
+		})
 	}
 	for _, s := range g.Table.Shards() {
 		r := s.Local()

@@ -44,6 +44,8 @@ func (g *Control) planLoop(ctx context.Context) {
 		}
 		wait = planEvery
 		rises.observe(g.Directory.Load())
+		history := g.moveHistory()
+		g.history.Store(&history)
 		if !registered || g.Versions.raiseIsDue(g.startup.identity.Node) {
 			if registered = g.registration.tryRegister(ctx); !registered {
 				wait = planSoon // the cluster version cannot rise until this succeeds
@@ -65,6 +67,14 @@ func (g *Control) planLoop(ctx context.Context) {
 			wait = planSoon
 		}
 	}
+}
+
+// moveHistory returns the history of the current job's moves, up to now.
+func (g *Control) moveHistory() (history placement.MoveHistory) {
+	if last := g.history.Load(); last != nil {
+		history = *last
+	}
+	return history.Observe(g.Directory.Load().Placement, g.Now())
 }
 
 // planner reconciles the cluster while this node leads the control group. planLoop's goroutine owns its state, which is
@@ -126,7 +136,8 @@ func (p *planner) reconcile(ctx context.Context) (busy bool, err error) {
 	}
 	// Take the states and the settings from one snapshot, or a new read-only data centre could be given votes.
 	state := p.directory.Load()
-	settings := state.Settings
+	settings := state.plannerSettings()
+	settings.Space = gathered.Space
 	settings.Origins = gathered.Origins
 	settings.Geography = gathered.Geography
 	settings.Blame = gathered.Blame

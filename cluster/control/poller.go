@@ -40,7 +40,8 @@ type nodeReports struct {
 	notices  []placement.Problem
 	backlogs []placement.Backlog
 	copies   []placement.Copy
-	health   map[string]*placement.Health // by node ID
+	health   map[string]*placement.Health      // by node ID
+	indexes  map[string]*placement.IndexReport // by node ID
 }
 
 // nodes returns the stored nodes with their current liveness and load.
@@ -128,12 +129,13 @@ func (p *poller) combineReports(
 	nodes []placement.Node, polled []groupsResponse,
 ) ([]placement.Group, placement.Settings, nodeReports) {
 	e := p.directory.Load()
-	settings := e.Settings
+	settings := e.plannerSettings()
 	settings.PinnedLeaders = e.PinnedAt(p.host.Clock.Now())
 	settings.Origins = map[placement.ShardID]map[string]float64{}
 	byShard := map[placement.ShardID]placement.Group{}
 	holding := map[placement.ShardID][]placement.Server{}
-	reports := nodeReports{health: map[string]*placement.Health{}}
+	reports := nodeReports{health: map[string]*placement.Health{}, indexes: map[string]*placement.IndexReport{}}
+	disks := map[string]*placement.DiskReport{}
 	localities := map[string]*placement.Locality{}
 	for i, report := range polled {
 		p.table.ApplyClaims(report.Claims...)
@@ -145,6 +147,8 @@ func (p *poller) combineReports(
 		reports.backlogs = append(reports.backlogs, report.Backlogs...)
 		reports.copies = append(reports.copies, report.Copies...)
 		reports.health[nodes[i].ID] = report.Health
+		reports.indexes[nodes[i].ID] = report.Index
+		disks[nodes[i].ID] = report.Disk
 		localities[nodes[i].ID] = report.Locality
 		for _, g := range report.Leads {
 			if has, known := byShard[g.Shard]; !known || has.Index < g.Index {
@@ -171,7 +175,11 @@ func (p *poller) combineReports(
 	for _, id := range slices.Sorted(maps.Keys(byShard)) {
 		g := byShard[id]
 		g.Holding = holding[id]
+		if m, moving := e.Placement.MoveOf(id); moving {
+			g = g.WithIndexes(m, nodes, reports.indexes)
+		}
 		groups = append(groups, g)
 	}
+	settings.Space = placement.NewSpace(nodes, disks, reports.copies, groups)
 	return groups, settings, reports
 }

@@ -9,7 +9,7 @@ import (
 )
 
 // Preview returns the moves that a change would cause, or the error that would reject it. It modifies nothing and
-// contacts no other node.
+// contacts no other node, so it takes the disks to be as the last status found them.
 func (g *Control) Preview(intent placement.Intent) (placement.Forecast, error) {
 	e, nodes := g.Directory.Load(), g.poller.nodes()
 	var asked []placement.Move
@@ -37,7 +37,7 @@ func (g *Control) Preview(intent placement.Intent) (placement.Forecast, error) {
 		if err != nil {
 			return placement.Forecast{}, err
 		}
-		outlook := placement.Simulate(p, nodes, e.Settings, g.Now())
+		outlook := placement.Simulate(p, nodes, g.previewSettings(e), g.Now())
 		outlook.Moves = slices.DeleteFunc(outlook.Moves, func(m placement.Move) bool { return m.Shard != merge.Shard })
 		outlook.Merge = merge
 		return outlook, nil
@@ -65,5 +65,11 @@ func (g *Control) Preview(intent placement.Intent) (placement.Forecast, error) {
 	if err != nil {
 		return placement.Forecast{}, err
 	}
-	return placement.Simulate(e.Placement, nodes, e.Settings, g.Now(), asked...), nil
+	return placement.Simulate(e.Placement, nodes, g.previewSettings(e), g.Now(), asked...), nil
+}
+
+func (g *Control) previewSettings(e *ClusterState) placement.Settings {
+	settings := e.plannerSettings()
+	settings.Space = g.space.Load()
+	return settings
 }

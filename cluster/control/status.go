@@ -22,13 +22,17 @@ func (g *Control) StartupStatus(ctx context.Context) (placement.Status, error) {
 func (g *Control) status(ctx context.Context, measure bool) (placement.Status, error) {
 	nodes := g.poller.nodes()
 	groups, settings, reports := g.poller.gatherGroups(ctx, nodes)
-	s := placement.Describe(g.Directory.Load().Placement, nodes, groups, settings, g.Now())
+	g.space.Store(settings.Space)
+	p := g.Directory.Load().Placement
+	s := placement.Describe(p, nodes, groups, settings, g.Now())
 	s.From = g.startup.identity.Node
 	if measure {
 		g.measureLinks(ctx, &s, reports.health)
 	}
 	s.AddCopies(reports.copies...)
 	s.AddHealth(reports.health)
+	s.AddSearches(reports.indexes)
+	s.AddCopyBacklog(p, nodes, settings, g.moveHistory())
 	s.AddProblems(reports.notices...)
 	s.AddProblems(upgradeProblems(nodes, g.Versions.supportedVersions())...)
 	s.AddProblems(g.Versions.problems()...)

@@ -1,6 +1,10 @@
 package placement
 
-import "slices"
+import (
+	"iter"
+	"maps"
+	"slices"
+)
 
 // spread moves a voter out of a data centre that has at least two more of the shard's voters than another eligible data
 // centre.
@@ -22,88 +26,152 @@ func (d *draft) spread() (change, bool) {
 	return change{}, false
 }
 
+// minRoundedSlots is the size from which a difference of one slot between two shards is put down to rounding.
+const minRoundedSlots = 4
+
+// slots returns the number of slots of a data shard.
+func (s Shard) slots() int { return int(s.High) - int(s.Low) + 1 }
+
+// weigh returns the weight of a replica of each shard, which is its number of slots. The control group is too small to
+// have any. The slots seldom divide evenly, so a shard that is one slot smaller than another gets the same weight:
+// evening out that difference would copy a whole shard.
+func weigh(shards []Shard, settings Settings) map[ShardID]int {
+	sizes := map[int]bool{}
+	for _, s := range shards {
+		sizes[s.slots()] = true
+	}
+	weights := make(map[ShardID]int, len(shards))
+	for _, s := range shards {
+		switch slots := s.slots(); {
+		case settings.CountReplicas:
+			weights[s.ID] = 1
+		case s.Everywhere:
+		case slots >= minRoundedSlots && sizes[slots+1]:
+			weights[s.ID] = slots + 1
+		default:
+			weights[s.ID] = slots
+		}
+	}
+	return weights
+}
+
 // hop is a possible move of one replica that does not worsen the shard's spread across data centres.
 type hop struct {
 	shard ShardID
 	to    int // index into draft.nodes
 }
 
-// rebalance returns the next move that shifts load from the fullest node to an emptier one. This may take a chain of moves:
-// given nodes with 3, 2 and 1 replicas, the first may hold no shard that the last can accept. The result is the last
-// hop of the shortest chain. Each move shortens the remaining chain, so balancing terminates.
+// rebalance returns the next move that shifts load from the fullest node to an emptier one. This may take a chain of
+// moves: given nodes with 3, 2 and 1 replicas, the first may hold no shard that the last can accept. The result is the
+// last hop of the shortest chain. Each move shortens the remaining chain, so balancing terminates.
+//
+// The shards of a chain have the same weight, so that the nodes in its middle end as full as they were. Light shards
+// are tried first, because they cannot overshoot as far.
 func (d *draft) rebalance(role Role) (change, bool) {
-	if d.isLevel(role) {
-		return change{}, false
-	}
-	// hops[i] lists the possible moves away from node i.
-	hops := make([][]hop, len(d.nodes))
+	byWeight := map[int][]Shard{}
 	for _, s := range d.movable() {
-		if !d.healthy(s.ID, Server{}) || role == Learner && s.Everywhere {
-			continue
+		isBalanced := d.weight[s.ID] > 0 && (role == Voter || !s.Everywhere)
+		if isBalanced {
+			byWeight[d.weight[s.ID]] = append(byWeight[d.weight[s.ID]], s)
 		}
-		for from, n := range d.nodes {
-			if d.role(s.ID, n.Server()) != role {
-				continue
-			}
-			for to, m := range d.nodes {
-				if !d.busy[m.ID] && d.mayTake(m, s, role) && d.preservesSpread(s, n, m, role) {
-					hops[from] = append(hops[from], hop{s.ID, to})
-				}
-			}
-		}
+	}
+	var searches []*chainSearch
+	for _, weight := range slices.Sorted(maps.Keys(byWeight)) {
+		searches = append(searches, &chainSearch{d, role, weight, byWeight[weight], map[int][]hop{}})
 	}
 	order := make([]int, len(d.nodes))
 	for i := range order {
 		order[i] = i
 	}
 	slices.SortStableFunc(order, func(a, b int) int { // the fullest first
-		a1, b1 := d.nodes[a], d.nodes[b]
-		return d.count[role][b1.Server()]*a1.capacity() - d.count[role][a1.Server()]*b1.capacity()
+		return d.compareLoad(d.nodes[b], 0, d.nodes[a], 0, role)
 	})
 	for _, from := range order {
-		if c, ok := d.findChain(from, hops, role); ok {
-			return c, true
+		for _, search := range searches {
+			if c, ok := search.findChain(from); ok {
+				return c, true
+			}
 		}
 	}
 	return change{}, false
 }
 
-// isLevel reports whether no node is sufficiently emptier than another, in which case there is no chain to search for.
-func (d *draft) isLevel(role Role) bool {
-	for _, from := range d.nodes {
-		for _, to := range d.nodes {
-			if to.acceptsReplicas() && d.isReadOnlyCentre(to.DataCentre) == (role == Learner) && d.isEmptier(to, from, role) {
-				return false
-			}
-		}
-	}
-	return true
+// chainSearch finds chains of moves among the shards of one weight. It is valid until the draft changes.
+type chainSearch struct {
+	draft  *draft
+	role   Role
+	weight int
+	shards []Shard
+	// hops caches the results of hopsFrom.
+	hops map[int][]hop
 }
 
 // isEmptier reports whether a, after gaining a replica, would still be less full than b is now.
-func (d *draft) isEmptier(a, b Node, role Role) bool {
-	return (d.count[role][a.Server()]+1)*b.capacity() < d.count[role][b.Server()]*a.capacity()
+func (c *chainSearch) isEmptier(a, b Node) bool {
+	return c.draft.compareLoad(a, c.weight, b, 0, c.role) < 0
 }
 
 // findChain searches breadth-first for a chain of moves from a node to a sufficiently emptier one, and returns the last
 // move.
-func (d *draft) findChain(from int, hops [][]hop, role Role) (change, bool) {
-	seen, full := make([]bool, len(d.nodes)), d.nodes[from]
-	seen[from] = true
+func (c *chainSearch) findChain(from int) (change, bool) {
+	d, full := c.draft, c.draft.nodes[from]
+	isEnd := func(n Node) bool { return !d.busy[n.ID] && d.serves(n, c.role) && c.isEmptier(n, full) }
+	if !slices.ContainsFunc(d.nodes, isEnd) {
+		return change{}, false // the usual case, in which the hops are not worth listing
+	}
+	// emptiest holds, for each node that was reached, the emptiest node of the chain up to it.
+	emptiest := map[int]Node{from: full}
 	for queue := []int{from}; len(queue) > 0; queue = queue[1:] {
 		at := queue[0]
-		for _, h := range hops[at] {
-			if seen[h.to] {
+		for h := range c.hopsFrom(at) {
+			if _, seen := emptiest[h.to]; seen {
 				continue
 			}
-			if to := d.nodes[h.to]; d.isEmptier(to, full, role) {
-				return change{shard: h.shard, add: to.Server(), as: role, remove: d.nodes[at].Server(), reason: "balance"}, true
+			// If the end became fuller than a node of the chain is now, a later chain could lead back.
+			to := d.nodes[h.to]
+			if isEnd(to) && d.compareLoad(to, c.weight, emptiest[at], 0, c.role) <= 0 {
+				source := d.nodes[at].Server()
+				return change{shard: h.shard, add: to.Server(), as: c.role, remove: source, reason: balanceReason}, true
 			}
-			seen[h.to] = true
+			emptiest[h.to] = emptiest[at]
+			if d.compareLoad(to, 0, emptiest[at], 0, c.role) < 0 {
+				emptiest[h.to] = to
+			}
 			queue = append(queue, h.to)
 		}
 	}
 	return change{}, false
+}
+
+// balanceReason is the reason of a move that only improves the balance.
+const balanceReason = "balance"
+
+// hopsFrom yields one possible move to each node that can take a replica from the given one. The first few usually
+// end the search, so it lists them on demand.
+func (c *chainSearch) hopsFrom(from int) iter.Seq[hop] {
+	if hops, listed := c.hops[from]; listed {
+		return slices.Values(hops)
+	}
+	return func(yield func(hop) bool) {
+		d, n := c.draft, c.draft.nodes[from]
+		reached := make([]bool, len(d.nodes))
+		var hops []hop
+		for _, s := range c.shards {
+			if d.role(s.ID, n.Server()) != c.role || !d.healthy(s.ID, Server{}) {
+				continue
+			}
+			for to, m := range d.nodes {
+				if reached[to] || d.busy[m.ID] || !d.mayTake(m, s, c.role) || !d.preservesSpread(s, n, m, c.role) {
+					continue
+				}
+				reached[to], hops = true, append(hops, hop{s.ID, to})
+				if !yield(hop{s.ID, to}) {
+					return
+				}
+			}
+		}
+		c.hops[from] = hops
+	}
 }
 
 // preservesSpread reports whether moving a replica from n to m keeps the shard at least as well spread.

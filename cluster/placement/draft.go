@@ -13,9 +13,13 @@ type draft struct {
 	nodes    []Node // sorted by ID
 	shards   []Shard
 	replicas map[ShardID][]Replica
-	// count is the number of replicas per role and server. It excludes learners of an Everywhere shard, which cannot be
-	// balanced.
-	count map[Role]map[Server]int
+	// weight holds the weight of each shard's replicas; see weigh.
+	weight map[ShardID]int
+	// count is the number of replicas per role and server, and load is the sum of their weights. Both exclude learners
+	// of an Everywhere shard, which cannot be balanced.
+	count, load map[Role]map[Server]int
+	// reserved holds the disk space that each server's pending copies have yet to take.
+	reserved map[Server]uint64
 	// settled holds the shards that get no further move in this plan.
 	settled map[ShardID]bool
 	// busy holds the nodes that receive no further balancing move in this plan. Rediscovering them for each shard is
@@ -23,6 +27,8 @@ type draft struct {
 	busy map[string]bool
 	// merges lists the merges in progress.
 	merges []Merge
+	// rule is the index of the rule that found the last change; see resume.
+	rule int
 }
 
 // change is a proposed move that has no ID yet.
@@ -31,6 +37,11 @@ type change struct {
 	add, remove Server
 	as          Role
 	reason      string
+}
+
+// change returns the change that the move makes.
+func (m Move) change() change {
+	return change{shard: m.Shard, add: m.Add, remove: m.Remove, as: m.As, reason: m.Reason}
 }
 
 // Blocked describes a required change that is currently impossible.
@@ -45,7 +56,10 @@ func newDraft(shards []Shard, replicas []Replica, nodes []Node, settings Setting
 		settings: settings.withDefaults(), now: now, nodes: sortedNodes(nodes),
 		shards:   slices.Clone(shards),
 		replicas: map[ShardID][]Replica{},
+		weight:   weigh(shards, settings),
 		count:    map[Role]map[Server]int{Voter: {}, Learner: {}},
+		load:     map[Role]map[Server]int{Voter: {}, Learner: {}},
+		reserved: map[Server]uint64{},
 		settled:  map[ShardID]bool{},
 		busy:     map[string]bool{},
 	}
@@ -81,6 +95,7 @@ func (d *draft) set(s Shard, server Server, role Role) {
 func (d *draft) tally(s Shard, server Server, role Role, by int) {
 	if role == Voter || role == Learner && !s.Everywhere {
 		d.count[role][server] += by
+		d.load[role][server] += by * d.weight[s.ID]
 	}
 }
 
@@ -100,6 +115,7 @@ func (d *draft) apply(c change) {
 		return
 	}
 	if c.add != (Server{}) {
+		d.reserved[c.add] += d.settings.Space.outstanding(s.ID, c.add)
 		d.set(s, c.add, c.as)
 	}
 	if c.remove != (Server{}) {
@@ -188,9 +204,19 @@ func (d *draft) votersInCentre(shard ShardID, centre string, without Server) (vo
 	return voters
 }
 
+// serves reports whether a node accepts replicas of a role.
+func (d *draft) serves(n Node, role Role) bool {
+	return n.acceptsReplicas() && d.isReadOnlyCentre(n.DataCentre) == (role == Learner)
+}
+
 // mayTake reports whether a node can be given a replica of the shard.
 func (d *draft) mayTake(n Node, s Shard, role Role) bool {
-	if !n.acceptsReplicas() || d.isReadOnlyCentre(n.DataCentre) != (role == Learner) {
+	return d.isEligible(n, s, role) && d.fits(n, s)
+}
+
+// isEligible reports whether a node could be given a replica of the shard if its disk had room.
+func (d *draft) isEligible(n Node, s Shard, role Role) bool {
+	if !d.serves(n, role) {
 		return false
 	}
 	has := d.role(s.ID, n.Server())
@@ -198,7 +224,7 @@ func (d *draft) mayTake(n Node, s Shard, role Role) bool {
 }
 
 // target picks a node for a new voter that replaces without. It prefers the data centre with the fewest voters of the
-// shard, then the node with the fewest replicas relative to its capacity.
+// shard, then the node with the least load relative to its capacity.
 func (d *draft) target(s Shard, without Server) (best Node, found bool) {
 	for _, n := range d.nodes {
 		if !d.mayTake(n, s, Voter) {
@@ -206,14 +232,23 @@ func (d *draft) target(s Shard, without Server) (best Node, found bool) {
 		}
 		if !found || cmp.Or(
 			cmp.Compare(d.votersInCentre(s.ID, n.DataCentre, without), d.votersInCentre(s.ID, best.DataCentre, without)),
-			d.compareFill(n, best, Voter)) < 0 {
+			d.compareFill(n, best, s, Voter)) < 0 {
 			best, found = n, true
 		}
 	}
 	return best, found
 }
 
-// compareFill compares how full two nodes would be if each gained a replica.
-func (d *draft) compareFill(a, b Node, role Role) int {
+// compareFill compares how full two nodes would be if each gained a replica of the shard. The number of replicas breaks
+// a tie, so that the voters of the control group are the last to get more.
+func (d *draft) compareFill(a, b Node, s Shard, role Role) int {
+	if byLoad := d.compareLoad(a, d.weight[s.ID], b, d.weight[s.ID], role); byLoad != 0 {
+		return byLoad
+	}
 	return cmp.Compare((d.count[role][a.Server()]+1)*b.capacity(), (d.count[role][b.Server()]+1)*a.capacity())
+}
+
+// compareLoad compares the loads of two nodes relative to their capacities, after each has gained some weight.
+func (d *draft) compareLoad(a Node, aGains int, b Node, bGains int, role Role) int {
+	return cmp.Compare((d.load[role][a.Server()]+aGains)*b.capacity(), (d.load[role][b.Server()]+bGains)*a.capacity())
 }

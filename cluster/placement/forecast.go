@@ -39,19 +39,35 @@ type Forecast struct {
 // Simulate plans to completion, as if the pending moves, the requested moves and all later ones succeeded instantly.
 // [Plan] uses the same rules but issues a few moves at a time, so it may pair shards and nodes differently.
 func Simulate(p Placement, nodes []Node, settings Settings, now time.Time, asked ...Move) Forecast {
+	d, moves := simulate(p, nodes, settings, now, asked)
+	return Forecast{Moves: moves, Blocked: d.unmet(), Warnings: d.criticalCentres()}
+}
+
+// simulate returns the final draft of [Simulate], and the moves that have not started yet.
+func simulate(p Placement, nodes []Node, settings Settings, now time.Time, asked []Move) (*draft, []Move) {
 	d := newDraft(p.Shards, p.Replicas, nodes, settings, now)
 	d.merges = p.Merges
 	for _, m := range append(p.clone().Moves, asked...) {
 		if !m.Abandoned {
-			d.apply(change{shard: m.Shard, add: m.Add, remove: m.Remove, as: m.As})
+			d.apply(m.change())
 		}
 	}
-	o := Forecast{Moves: asked}
+	moves := asked
 	// Planning converges. The bound only stops a bug in the rules from looping forever.
-	for c, ok := d.next(); ok && len(o.Moves) <= len(p.Shards)*len(nodes); c, ok = d.next() {
-		o.Moves = append(o.Moves, Move{Shard: c.shard, Add: c.add, As: c.as, Remove: c.remove, Reason: c.reason})
+	for c, ok := d.next(); ok && len(moves) <= len(p.Shards)*len(nodes); c, ok = d.after(c) {
+		moves = append(moves, Move{Shard: c.shard, Add: c.add, As: c.as, Remove: c.remove, Reason: c.reason})
 		d.apply(c)
 	}
-	o.Blocked, o.Warnings = d.unmet(), d.criticalCentres()
-	return o
+	return d, moves
+}
+
+// after returns the change that follows c, which has been applied. A balancing move hardly ever makes another change
+// necessary, so the other rules wait until balancing has ended.
+func (d *draft) after(c change) (change, bool) {
+	if c.reason == balanceReason {
+		if next, ok := d.resume(); ok {
+			return next, true
+		}
+	}
+	return d.next()
 }

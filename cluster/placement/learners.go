@@ -51,7 +51,7 @@ func (d *draft) reconcileCentre(s Shard, centre string) (change, bool) {
 	var target Node
 	found := false
 	for _, n := range d.nodes {
-		if n.DataCentre == centre && d.mayTake(n, s, Learner) && (!found || d.compareFill(n, target, Learner) < 0) {
+		if n.DataCentre == centre && d.mayTake(n, s, Learner) && (!found || d.compareFill(n, target, s, Learner) < 0) {
 			target, found = n, true
 		}
 	}

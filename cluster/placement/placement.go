@@ -140,9 +140,9 @@ type Settings struct {
 	ReadingCentres []string `json:"readingCentres,omitempty"`
 	// LearnersPerCentre is the number of learners per shard in each read-only data centre; 0 means 1.
 	LearnersPerCentre int `json:"learnersPerCentre,omitempty"`
-	// Moves limits concurrent moves; 0 means 2.
+	// Moves limits concurrent moves in one data centre; 0 means 2. Repairs may exceed it, to use all of their sources.
 	Moves int `json:"moves,omitempty"`
-	// MovesPerNode limits concurrent moves to one node; 0 means 1.
+	// MovesPerNode limits concurrent moves to one node; 0 means 1. Repairs may exceed it too.
 	MovesPerNode int `json:"movesPerNode,omitempty"`
 	// Grace is how long a node may be lost before its replicas are replaced; 0 means ten minutes.
 	Grace time.Duration `json:"grace,omitempty"`
@@ -157,6 +157,10 @@ type Settings struct {
 	Geography *Geography `json:"-"`
 	// Blame holds the unsteady nodes, which lead only if no other voter can. It is measured, not stored.
 	Blame Blame `json:"-"`
+	// If set, Space keeps replicas from disks that have no room for them. It is measured, not stored.
+	Space *Space `json:"-"`
+	// CountReplicas gives every replica the same weight, as the planner of release 0.8 does. It is not stored.
+	CountReplicas bool `json:"-"`
 	// PinnedLeaders holds the leaders that an operator has recently pinned.
 	PinnedLeaders map[ShardID]string `json:"-"`
 }

@@ -1,6 +1,7 @@
 package placement
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -23,6 +24,9 @@ type Decision struct {
 }
 
 // Initial places shards on empty nodes. The result is balanced, so [Plan] adds no moves to it.
+//
+// With Settings.CountReplicas the result must never change between releases, because the nodes that formed a cluster
+// compute it again whenever they start.
 func Initial(nodes []Node, shards []Shard, settings Settings) (Placement, error) {
 	d := newDraft(shards, nil, nodes, settings, time.Time{})
 	for c, ok := d.next(); ok; c, ok = d.next() {
@@ -39,54 +43,30 @@ func Initial(nodes []Node, shards []Shard, settings Settings) (Placement, error)
 	return p, nil
 }
 
-// moveCounts counts pending moves, in total and by target node.
-type moveCounts struct {
-	moves int
-	to    map[string]int
-}
-
-func (t *moveCounts) add(to Server) {
-	t.moves++
-	t.to[to.Node]++
-}
-
 // Plan chooses the next moves and the preferred leaders. It adds moves up to the limits in settings; call it again when
 // a move finishes or a node changes.
 //
 // In order of priority, it handles nodes that do not follow the control group yet, dead voters, missing voters,
-// draining nodes, learners, merges, spread across data centres, and balance. Only other repairs count against the
-// limits for a repair, because a balancing move may take hours.
+// draining nodes, learners, merges, spread across data centres, and balance. See moveLimits for how many of them run
+// at once.
 func Plan(p Placement, nodes []Node, settings Settings, now time.Time) Decision {
 	d := newDraft(p.Shards, p.Replicas, nodes, settings, now)
 	d.merges = p.Merges
 	next := p.clone()
 	changed := d.abandon(next.Moves)
-	all, repairs := &moveCounts{to: map[string]int{}}, &moveCounts{to: map[string]int{}}
-	count := func(c change) {
-		all.add(c.add)
-		if d.repairs(c) {
-			repairs.add(c.add)
-		}
-	}
+	limits := newMoveLimits(d)
 	for _, m := range next.Moves {
-		count(change{shard: m.Shard, add: m.Add, remove: m.Remove, as: m.As})
+		limits.count(m.change())
 		d.settled[m.Shard] = true
 		if !m.Abandoned {
-			d.apply(change{shard: m.Shard, add: m.Add, remove: m.Remove, as: m.As})
+			d.apply(m.change())
 		}
 	}
 	decision := Decision{}
-	for c, ok := d.next(); ok; c, ok = d.next() {
-		under := repairs
-		if !d.repairs(c) {
-			under = all
-		}
-		if under.moves >= d.settings.Moves {
-			break
-		}
+	// A shard gets one move, and the move of one shard makes no change of another more urgent.
+	for c, ok := d.next(); ok; c, ok = d.resume() {
 		d.settled[c.shard] = true
-		if s, _ := d.shard(c.shard); c.add != (Server{}) && !s.Everywhere && under.to[c.add.Node] >= d.settings.MovesPerNode {
-			d.busy[c.add.Node] = true
+		if !limits.admit(c) {
 			continue // wait for the best node rather than pick another
 		}
 		s, _ := d.shard(c.shard) // a change always names a known shard
@@ -95,7 +75,6 @@ func Plan(p Placement, nodes []Node, settings Settings, now time.Time) Decision 
 			Demote: c.remove != (Server{}) && d.role(s.ID, c.remove) == Voter && d.demotes(s, c.remove),
 			Keep:   d.role(s.ID, c.add) == Learner,
 		}
-		count(c)
 		d.apply(c)
 		next.NextMove++
 		next.Moves = append(next.Moves, move)
@@ -138,7 +117,7 @@ func (d *draft) abandon(moves []Move) (changed bool) {
 			m.Abandoned, changed = true, true
 		}
 	}
-	return changed
+	return d.abandonOverfilling(moves) || changed
 }
 
 // mayStillTake reports whether the target of m can still receive its replica. A joining node that is down gets no grace
@@ -161,12 +140,19 @@ func (d *draft) mayStillTake(m Move) bool {
 
 // next returns the change with the highest priority.
 func (d *draft) next() (change, bool) {
-	for _, find := range []func() (change, bool){
+	d.rule = 0
+	return d.resume()
+}
+
+// resume is like next, but skips the rules that found nothing last time. Each of them scans all shards.
+func (d *draft) resume() (change, bool) {
+	rules := []func() (change, bool){
 		d.addControlLearner, d.replaceDead, d.addVoter, d.replaceDraining, d.dropVoter, d.reconcileLearners, d.align, d.spread,
 		func() (change, bool) { return d.rebalance(Voter) },
 		func() (change, bool) { return d.rebalance(Learner) },
-	} {
-		if c, ok := find(); ok {
+	}
+	for ; d.rule < len(rules); d.rule++ {
+		if c, ok := rules[d.rule](); ok {
 			return c, true
 		}
 	}
@@ -174,7 +160,8 @@ func (d *draft) next() (change, bool) {
 }
 
 // unplannedShards lists the shards that may get a move.
-func (d *draft) unplannedShards() (shards []Shard) {
+func (d *draft) unplannedShards() []Shard {
+	shards := make([]Shard, 0, len(d.shards))
 	for _, s := range d.shards {
 		if !d.settled[s.ID] {
 			shards = append(shards, s)
@@ -261,7 +248,7 @@ func (d *draft) dropVoter() (change, bool) {
 			}
 			na, _ := d.node(a)
 			nb, _ := d.node(b)
-			return d.compareFill(na, nb, Voter)
+			return d.compareFill(na, nb, s, Voter)
 		})
 		return change{shard: s.ID, remove: worst, reason: "too many voters"}, true
 	}
@@ -275,7 +262,7 @@ func (d *draft) unmet() (blocked []Blocked) {
 		if len(voters) < d.wanted(s) {
 			reason := fmt.Sprintf("%d of %d voters", len(voters), d.wanted(s))
 			if _, free := d.target(s, Server{}); !free {
-				reason += ", and no node can take another: add one"
+				reason += ", and " + cmp.Or(d.lackOfRoom(s), "no node can take another: add one")
 			}
 			blocked = append(blocked, Blocked{Shard: s.ID, Reason: reason})
 		}
@@ -287,7 +274,11 @@ func (d *draft) unmet() (blocked []Blocked) {
 				continue
 			}
 			_, free := d.target(s, server)
-			switch {
+			switch lack := d.lackOfRoom(s); {
+			case d.gone(server) && !free && lack != "":
+				blocked = append(blocked, Blocked{s.ID, server, "lost, and " + lack})
+			case !free && lack != "":
+				blocked = append(blocked, Blocked{s.ID, server, "draining, and " + lack})
 			case d.gone(server) && !free:
 				blocked = append(blocked, Blocked{s.ID, server, "lost, and no node can take its place: start it again, or add another"})
 			case d.draining(server) && !free:

@@ -20,7 +20,7 @@ func irreplaceable(p Placement, nodes []Node, settings Settings) map[Server]int 
 	d := newDraft(p.Shards, p.Replicas, nodes, settings, lastDue)
 	for _, m := range p.Moves {
 		if !m.Abandoned && (m.Add == Server{} || !d.gone(m.Add)) {
-			d.apply(change{shard: m.Shard, add: m.Add, remove: m.Remove, as: m.As})
+			d.apply(m.change())
 		}
 	}
 	for c, ok := d.replaceDead(); ok; c, ok = d.replaceDead() {

@@ -166,7 +166,8 @@ func (w *world) step(m Move) bool {
 			}
 		}
 	}
-	if slices.Contains(before, step.Server) && w.live(step.Server) && len(votersOf(*g)) < min(len(before), DefaultVoters) {
+	least := min(len(before), DefaultVoters, w.settings.Replicas())
+	if slices.Contains(before, step.Server) && w.live(step.Server) && len(votersOf(*g)) < least {
 		w.broken = cmp.Or(w.broken, fmt.Sprintf("shard %d gives up %v, which is live: %v", g.Shard, step.Server, g.Servers))
 	}
 	w.elect()

@@ -150,6 +150,7 @@ func Describe(p Placement, nodes []Node, groups []Group, settings Settings, now 
 		s.Merges = append(s.Merges, MergeStatus{merge, cmp.Or(groupOf(p, groups, merge.Shard).SplitWaits, groupOf(p, groups, merge.Into).SplitWaits)})
 	}
 	s.Problems = append(s.problems(), s.unsteadyProblems(settings.Blame)...)
+	s.Problems = append(s.Problems, spaceProblems(p, nodes, settings)...)
 	if id, reason := p.DueSplit(groups, nodes, settings); reason != "" {
 		s.Problems = append(s.Problems, Problem{Severity: Note, Shards: []ShardID{id}, Text: fmt.Sprintf(
 			"shard %d is due to be split: %s. Run: vertebra cluster split %d", id, reason, id)})

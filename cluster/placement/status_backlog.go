@@ -17,6 +17,39 @@ type Backlog struct {
 	// SecondsLeft is how long the slowest node needs at its recent rate, if no more items arrive. It is 0 if that is not
 	// known, because a node has made no progress recently.
 	SecondsLeft int64 `json:"secondsLeft,omitempty"`
+	// Percent is how much of the whole job is done. Only the kinds CopyBacklog and IndexBacklog have it.
+	Percent int `json:"percent,omitempty"`
+	// Bytes is the disk space that the items of a CopyBacklog have yet to take, or 0 if that is not known.
+	Bytes uint64 `json:"bytes,omitempty"`
+}
+
+// The kinds of backlog whose items are replicas.
+const (
+	// CopyBacklog counts the replicas that a repair, a drain or an addition has yet to copy.
+	CopyBacklog = "copy"
+	// IndexBacklog counts the replicas whose search index is being built.
+	IndexBacklog = "index"
+)
+
+// ReplicaBacklogs returns the backlogs whose items are replicas.
+func (s Status) ReplicaBacklogs() []Backlog {
+	return slices.DeleteFunc(slices.Clone(s.Backlogs), func(b Backlog) bool { return !b.CountsReplicas() })
+}
+
+// CountsReplicas reports whether the backlog is a CopyBacklog or an IndexBacklog.
+func (b Backlog) CountsReplicas() bool { return b.Kind == CopyBacklog || b.Kind == IndexBacklog }
+
+// Summary describes a backlog of replicas in one line.
+func (b Backlog) Summary() string {
+	text := count(int(b.Items), "replica") + " to " + b.Kind
+	if b.Bytes > 0 {
+		text += " (" + size(b.Bytes) + ")"
+	}
+	text += fmt.Sprintf(", %d%% done", b.Percent)
+	if b.SecondsLeft <= 0 {
+		return text + ", time left not known"
+	}
+	return text + ", about " + b.TimeLeft() + " left"
 }
 
 // TimeLeft formats SecondsLeft for display.
@@ -42,6 +75,7 @@ func (s *Status) AddBacklogs(backlogs ...Backlog) {
 		total := &s.Backlogs[i]
 		total.Items += b.Items
 		total.PerSecond += b.PerSecond
+		total.Percent = min(total.Percent, b.Percent)
 		if total.SecondsLeft == 0 || b.SecondsLeft == 0 {
 			total.SecondsLeft = 0
 		} else {

@@ -80,6 +80,17 @@ func copyTable(b *strings.Builder, copies []Copy) {
 	})
 }
 
+// progressShare returns the share of the snapshot that has arrived, from 0 to 1.
+func (c Copy) progressShare() float64 {
+	switch {
+	case c.Phase == CopyCatchingUp:
+		return 1
+	case c.BytesTotal == 0:
+		return 0
+	}
+	return min(float64(c.Bytes)/float64(c.BytesTotal), 1)
+}
+
 // progress formats the copy's progress for display.
 func (c Copy) progress() string {
 	switch {

@@ -37,6 +37,8 @@ const (
 	KindPlacementBlocked Kind = "placement_blocked"
 	// KindMoveHeld means that a move cannot take its next step.
 	KindMoveHeld Kind = "move_held"
+	// KindSearchIndex means that no running replica of a shard has a complete search index.
+	KindSearchIndex Kind = "search_index"
 	// KindSecondCluster means that a node of another cluster gossips with this one.
 	KindSecondCluster Kind = "second_cluster"
 	// KindDiverged means that a node has kept writes that its shards have lost.
@@ -72,6 +74,6 @@ func Kinds(severity Severity) []Kind {
 		KindShardDegraded, KindNodeDown, KindCentreDown, KindReadOnly, KindDiskStalled, KindVoterBehind, KindClock,
 		KindLinkCut, KindLinkNarrow, KindPlacementBlocked, KindMoveHeld, KindSecondCluster, KindDiverged,
 		KindCertificateFile, KindCertificateExpiry, KindBackupFailed, KindBackupBehind, KindBackupVerification,
-		KindBackupNotPruned, KindBackupArchive, KindErasure, KindAuditArchive, KindOther,
+		KindBackupNotPruned, KindBackupArchive, KindErasure, KindAuditArchive, KindSearchIndex, KindOther,
 	}
 }

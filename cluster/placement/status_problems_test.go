@@ -58,9 +58,13 @@ func TestProblems(t *testing.T) {
 				w.round()
 			}
 		}}, []string{
-			"risk: shard 1 has 2 voters until n03 has a copy: one failure more stops writes",
-			"risk: shard 3 has lost n05: one failure more stops writes",
-			"note: n05 (exeter) is removed, but stays a member of 1 shard until it is replaced",
+			"risk: shards 1 3 have 2 voters until n03 has a copy: one failure more stops writes",
+		}},
+		{"others have yet to take its place", []func(*world){func(w *world) {
+			w.set("n05", func(n *Node) { n.State, n.Down = Removed, true })
+		}}, []string{
+			"risk: shards 1 3 have lost n05: one failure more stops writes",
+			"note: n05 (exeter) is removed, but stays a member of 2 shards until it is replaced",
 		}},
 		{"mixed builds", []func(*world){func(w *world) { w.set("n03", func(n *Node) { n.Version = "v1.3" }) }}, []string{
 			"note: builds are mixed: v1.2 on n01 n02 n04 n05; v1.3 on n03",

@@ -69,6 +69,9 @@ func (s Status) Text() string {
 			return fmt.Sprintf("%d\t%d\t%s\t%s", merge.Shard, merge.Into, formatElapsed(merge.Started, s.At), orDash(merge.Waits))
 		})
 	}
+	for _, backlog := range s.ReplicaBacklogs() {
+		b.WriteString(backlog.Summary() + "\n\n")
+	}
 	if len(s.Backlogs) > 0 {
 		table(&b, "BACKLOG\tITEMS\tITEMS/S\tDONE IN", len(s.Backlogs), func(i int) string {
 			backlog := s.Backlogs[i]

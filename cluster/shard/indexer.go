@@ -54,6 +54,8 @@ type indexed struct {
 	epoch atomic.Uint64
 	// remaining is the estimated time until the replica is searchable and caught up.
 	remaining atomic.Int64
+	// walked is the number of slots that the current rebuild has indexed.
+	walked atomic.Int32
 	// followed is the log index up to which the queue has been fed to the engine. It is written under Indexer.mu.
 	followed atomic.Uint64
 
@@ -288,6 +290,23 @@ func (x *Indexer) Remaining() (longest time.Duration) {
 		}
 	}
 	return longest
+}
+
+// Unindexed returns the replicas whose index cannot serve searches, sorted by ID, and the share of their slots that has
+// been rebuilt.
+func (x *Indexer) Unindexed() (ids []ShardID, done float64) {
+	var slots, walked int32
+	for id, r := range *x.replicas.Load() {
+		if r.isIndexed() {
+			continue
+		}
+		b := r.State.Bounds()
+		ids = append(ids, id)
+		slots += int32(b.High-b.Low) + 1
+		walked += r.indexing.walked.Load()
+	}
+	slices.Sort(ids)
+	return ids, float64(walked) / float64(max(slots, 1))
 }
 
 // follow feeds the next batch of a replica's queue to the engine, and reports whether more is visible.

@@ -39,6 +39,7 @@ func (x *Indexer) rebuild(ctx context.Context, r *Replica) (documents int, more 
 		return documents, !r.indexing.paused, nil
 	}
 	r.indexing.walk = nil
+	r.indexing.walked.Store(0)
 	x.host.Log.Info("rebuilt the search index of a shard", "shard", r.ID, "seconds", x.host.Clock.Base.Now().Sub(w.began).Seconds())
 	return documents, true, errors.Join(r.State.SetQueueBaseName(x.host.Index.Name(), w.generation), x.updateSearchable(r))
 }
@@ -87,6 +88,7 @@ func (x *Indexer) walkOn(r *Replica) (ended *walk, documents int, more bool, err
 		return nil, 0, false, FromIndex(err)
 	}
 	r.indexing.remaining.Store(r.indexing.walk.remaining(now, uint64(r.indexing.walk.next), uint64(b.High)+1))
+	r.indexing.walked.Store(int32(r.indexing.walk.next - b.Low))
 	if r.indexing.walk.next > b.High {
 		ended = r.indexing.walk
 	}
@@ -133,6 +135,7 @@ func (x *Indexer) Discard(r *Replica) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	r.indexing.followed.Store(0)
+	r.indexing.walked.Store(0)
 	err := x.discard(r.State)
 	r.indexing.paused, r.indexing.walk = err == nil, nil
 	return errors.Join(err, x.updateSearchable(r))

@@ -25,6 +25,7 @@ type watchedCluster struct {
 	groups    []placement.Group
 	settings  placement.Settings
 	health    map[string]*placement.Health
+	indexes   map[string]*placement.IndexReport
 	backups   backup.Report
 	// notices are problems that a node finds in its own files. The tests of their packages check their kinds.
 	notices []placement.Problem
@@ -98,6 +99,7 @@ func (c *watchedCluster) status(from string) placement.Status {
 	}
 	s := placement.Describe(c.placement, nodes, c.groups, c.settings, c.now)
 	s.AddHealth(c.health)
+	s.AddSearches(c.indexes)
 	s.AddProblems(c.notices...)
 	c.backups.Describe(&s)
 	return s
@@ -164,6 +166,12 @@ func problemCases() []problemCase {
 		}},
 		{placement.KindBackupArchive, atRisk, func(c *watchedCluster) { c.backups.Progress.Risks = []string{"corrupt"} }},
 		{placement.KindErasure, atRisk, func(c *watchedCluster) { c.backups.ErasureRisks = []string{"not applied"} }},
+		{placement.KindSearchIndex, atRisk, func(c *watchedCluster) {
+			c.indexes = map[string]*placement.IndexReport{}
+			for _, n := range c.nodes {
+				c.indexes[n.ID] = &placement.IndexReport{Shards: []placement.ShardID{1}}
+			}
+		}},
 		notice(placement.KindSecondCluster, "VertebraSecondCluster"),
 		notice(placement.KindDiverged, atRisk),
 		notice(placement.KindCertificateFile, "VertebraCertificateFileBad"),
