@@ -25,6 +25,8 @@ type Session struct {
 	json    bool
 	Every   time.Duration
 	Timeout time.Duration
+	// patient makes Timeout begin again whenever the operation makes progress.
+	patient bool
 	Client  *adminapi.Client
 }
 

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -20,6 +21,13 @@ import (
 // BlockedPolls is the number of consecutive polls that must find an operation blocked before --wait fails. One is not
 // enough: the polled node may not know of the operation yet, and nothing may be in progress between two of its steps.
 const BlockedPolls = 10
+
+const (
+	// defaultTimeout is how long --wait lasts without progress.
+	defaultTimeout = time.Hour
+	// backlogEvery is the interval at which --wait repeats the estimates, which change with every poll.
+	backlogEvery = 30 * time.Second
+)
 
 // WaitProgress is the progress of an operation, as derived from the cluster status.
 type WaitProgress struct {
@@ -38,13 +46,15 @@ type Goal func(placement.Status) WaitProgress
 func (c *Session) withWait(cmd *cobra.Command, begin func(ctx context.Context, args []string) (Goal, error)) *cobra.Command {
 	wait := false
 	cmd.Flags().BoolVar(&wait, "wait", false, "wait for the operation to finish, and fail if it is blocked")
-	cmd.Flags().DurationVar(&c.Timeout, "timeout", time.Hour, "time limit for --wait")
+	cmd.Flags().DurationVar(&c.Timeout, "timeout", defaultTimeout,
+		"time limit for --wait; unless you set it, only time without progress counts")
 	cmd.Flags().DurationVar(&c.Every, "every", time.Second, "polling interval for --wait")
 	cmd.RunE = c.withClient(func(ctx context.Context, args []string) error {
 		goal, err := begin(ctx, args)
 		if err != nil || !wait || goal == nil {
 			return err
 		}
+		c.patient = !cmd.Flags().Changed("timeout") && c.Timeout == defaultTimeout
 		return c.WaitFor(ctx, goal)
 	})
 	return cmd
@@ -53,11 +63,22 @@ func (c *Session) withWait(cmd *cobra.Command, begin func(ctx context.Context, a
 // WaitFor polls until the goal is reached, printing each change in progress to standard error. The operation continues
 // even if WaitFor returns an error.
 func (c *Session) WaitFor(ctx context.Context, reached Goal) error {
-	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
-	defer cancel()
+	return c.waitFor(ctx, c.Client.Status, reached)
+}
+
+// errTimeout is the cause with which the context of a wait ends after the timeout.
+var errTimeout = errors.New("timeout")
+
+func (c *Session) waitFor(ctx context.Context, poll func(context.Context) (placement.Status, error), reached Goal) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	timeout := time.AfterFunc(c.Timeout, func() { cancel(errTimeout) })
+	defer timeout.Stop()
 	var now WaitProgress
-	for last, stuck := "", 0; ; {
-		s, err := c.Client.Status(ctx)
+	var printed time.Time // when the backlogs were last printed
+	// last is the last text that was printed, and known the last that came from the goal.
+	for last, known, stuck := "", "", 0; ; {
+		s, err := poll(ctx)
 		switch {
 		case ctx.Err() != nil:
 			return c.waitError(ctx, now)
@@ -67,10 +88,20 @@ func (c *Session) WaitFor(ctx context.Context, reached Goal) error {
 			now = WaitProgress{Text: s.From + " has restarted and has no cluster state yet"} // an empty status must not count as success
 		default:
 			now = reached(s)
+			if c.patient && (now.Text != known || isAdvancing(s)) {
+				timeout.Reset(c.Timeout)
+			}
+			known = now.Text
 		}
 		if now.Text != last && now.Text != "" {
-			last = now.Text
+			last, printed = now.Text, time.Time{}
 			fmt.Fprintln(c.Stderr, now.Text)
+		}
+		if !now.Done && time.Since(printed) >= backlogEvery {
+			for _, backlog := range s.ReplicaBacklogs() {
+				printed = time.Now()
+				fmt.Fprintln(c.Stderr, "  "+backlog.Summary())
+			}
 		}
 		if now.Done {
 			if !c.json {
@@ -91,9 +122,19 @@ func (c *Session) WaitFor(ctx context.Context, reached Goal) error {
 	}
 }
 
+// isAdvancing reports whether a replica is being copied or indexed. One step of a move may take hours.
+func isAdvancing(s placement.Status) bool {
+	isIndexing := func(b placement.Backlog) bool { return b.Kind == placement.IndexBacklog && b.SecondsLeft > 0 }
+	isCopying := func(c placement.Copy) bool { return !c.Stalled }
+	return slices.ContainsFunc(s.Copies, isCopying) || slices.ContainsFunc(s.Backlogs, isIndexing)
+}
+
 func (c *Session) waitError(ctx context.Context, last WaitProgress) error {
 	reason := "interrupted"
-	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+	switch timedOut := errors.Is(context.Cause(ctx), errTimeout); {
+	case timedOut && c.patient:
+		reason = fmt.Sprintf("no progress for %v", c.Timeout)
+	case timedOut:
 		reason = fmt.Sprintf("not done after %v", c.Timeout)
 	}
 	return fmt.Errorf("%s; the operation continues in the background. Last seen: %s", reason, cmp.Or(last.Text, last.Stuck))

@@ -1,11 +1,16 @@
 package clustercmd
 
 import (
+	"context"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"vertebra/cluster/placement"
+	"vertebra/cmd/vertebra/adminapi"
+	"vertebra/cmd/vertebra/cli"
 )
 
 // --wait reports an obstacle that may clear by itself, and keeps waiting.
@@ -89,5 +94,34 @@ func TestMoveGoalWithReplacedReplica(t *testing.T) {
 	}
 	if seen := look(7); !seen.Done {
 		t.Errorf("%+v", seen)
+	}
+}
+
+// By default, --wait outlasts a copy that takes hours, and ends an hour after it has stalled.
+func TestWaitLastsWhileThereIsProgress(t *testing.T) {
+	for patient, want := range map[bool]struct {
+		lasts time.Duration
+		err   string
+	}{true: {4 * time.Hour, "no progress for 1h0m0s"}, false: {time.Hour, "not done after 1h0m0s"}} {
+		synctest.Test(t, func(t *testing.T) {
+			var printed strings.Builder
+			c := &Session{Operator: adminapi.Operator{Program: &cli.Program{Stderr: &printed}}}
+			c.Every, c.Timeout, c.patient = time.Minute, defaultTimeout, patient
+			began := time.Now()
+			poll := func(context.Context) (placement.Status, error) {
+				return placement.Status{
+					Shards:   make([]placement.ShardStatus, 1),
+					Copies:   []placement.Copy{{Stalled: time.Since(began) > 3*time.Hour}},
+					Backlogs: []placement.Backlog{{Kind: placement.CopyBacklog, Items: 2, Bytes: 3 << 30, SecondsLeft: 90}},
+				}, nil
+			}
+			err := c.waitFor(t.Context(), poll, func(placement.Status) WaitProgress { return WaitProgress{Text: "copying"} })
+			if time.Since(began) != want.lasts || err == nil || !strings.HasPrefix(err.Error(), want.err) {
+				t.Errorf("after %v: %v", time.Since(began), err)
+			}
+			if !strings.HasPrefix(printed.String(), "copying\n  2 replicas to copy (3G), 0% done, about 1m30s left\n") {
+				t.Errorf("it printed %.100q", printed.String())
+			}
+		})
 	}
 }
