@@ -46,6 +46,7 @@ func KnownScopes() []string {
 	scopes := []string{
 		"events:create:*", "deid:pseudonymise:*", "deid:reidentify:*", "imms:*", "patient/Bundle.write",
 		"patient/Subscription.*", "eps:prescribing", "eps:dispensing", load.HistoryScope,
+		access.MailboxScopePrefix + "*",
 	}
 	for _, table := range Rules() {
 		for _, line := range table {

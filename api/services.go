@@ -89,6 +89,9 @@ func services(e *Edge) edge.Services {
 				Withholds: func(ctx context.Context, m service.Message) (bool, error) {
 					return e.Deliverer.WithholdsMessage(ctx, m)
 				},
+				Opens: func(ctx context.Context, caller access.Caller, mailbox string) (bool, error) {
+					return registry.Registry{Cluster: e.cluster}.OpensMailbox(ctx, caller, mailbox)
+				},
 				Uncollected: delivery.Uncollected,
 			})
 			return e.mailboxes.Module()

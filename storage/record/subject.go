@@ -47,6 +47,8 @@ func (s Subject) Slot() Slot {
 const (
 	// MailboxPrefix begins the subject of a mailbox's messages, and NoncesPrefix those of its nonces.
 	MailboxPrefix, NoncesPrefix = "mailbox/", "mailbox-nonces/"
+	// ContentPrefix begins the subject of the pieces of a large message.
+	ContentPrefix = "mailbox-content/"
 	// SubscriptionRegistry is the subject of the subscriptions that name no patient.
 	SubscriptionRegistry Subject = ControlPrefix + "subscriptions"
 )
@@ -54,7 +56,7 @@ const (
 // IsCollection reports whether the subject holds many unrelated records, so that its transactions rarely conflict and
 // may run concurrently.
 func (s Subject) IsCollection() bool {
-	return s == SubscriptionRegistry ||
+	return s == SubscriptionRegistry || strings.HasPrefix(string(s), ContentPrefix) ||
 		strings.HasPrefix(string(s), MailboxPrefix) || strings.HasPrefix(string(s), NoncesPrefix)
 }
 

@@ -38,6 +38,12 @@ type Caller struct {
 	// Organisation is the ODS code of the caller's organisation.
 	Organisation string   `json:"organisation,omitempty"`
 	Scopes       []string `json:"scopes,omitempty"`
+	// Mailboxes lists the mailboxes that the scopes open. See [Caller.HasMailbox].
+	Mailboxes []string `json:"mailboxes,omitempty"`
+	// Revocable is set if Mailboxes comes from the application's registration, and not from a gateway or a persona.
+	Revocable bool `json:"revocable,omitempty"`
+	// If set, Mailbox is the mailbox that this request addresses with a token. It is only for the audit entry.
+	Mailbox string `json:"-"`
 	// Privileged sources may record a formal death and other restricted data.
 	Privileged bool `json:"privileged,omitempty"`
 	// Attributes holds the application's attributes.

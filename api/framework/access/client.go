@@ -33,6 +33,8 @@ type Client struct {
 	Attributes Attributes `json:"attributes,omitempty"`
 	// Scopes lists the scopes that the application's tokens may have.
 	Scopes []string `json:"scopes,omitempty"`
+	// Mailboxes lists the mailboxes that Scopes opens. Only [Client.WithScopes] adds to it.
+	Mailboxes []string `json:"mailboxes,omitempty"`
 	// Keys holds the public signing keys as JWKs, each with a unique kid. To rotate, add the new key before removing
 	// the old.
 	Keys []json.RawMessage `json:"keys,omitempty"`
@@ -88,6 +90,7 @@ func (a Client) Grant(now time.Time) Caller {
 	c := Caller{
 		Mode: Application, Application: a.APIKey, Organisation: a.Organisation, Attributes: a.Attributes,
 		Certificate: a.certificate, Expires: now.Add(TokenLife),
+		Mailboxes: a.Mailboxes, Revocable: len(a.Mailboxes) > 0,
 	}
 	if a.Privileged {
 		c.Mode, c.Privileged = PrivilegedApplication, true

@@ -40,7 +40,7 @@ func (a Client) Apply(c ClientChange) (Client, error) {
 		a.CertificateBound = *c.CertificateBound
 	}
 	if c.Scopes != nil {
-		a.Scopes = *c.Scopes
+		a = a.WithScopes(*c.Scopes)
 	}
 	if c.Attributes != nil {
 		a.Attributes = *c.Attributes

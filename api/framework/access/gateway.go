@@ -44,7 +44,6 @@ func (Gateway) Identify(_ context.Context, header Headers) (Caller, error) {
 		Patient:          header.Get("NHSD-NHS-Number"),
 		IdentityProofing: header.Get("NHSD-Vector-Of-Trust"),
 		Organisation:     header.Get("NHSD-End-User-Organisation-ODS"),
-		Scopes:           list(header.Get("NHSD-Scopes"), " "),
 		Privileged:       header.Get("NHSD-Privileged-Source") == "true",
 		Attributes:       known,
 	}
@@ -61,7 +60,7 @@ func (Gateway) Identify(_ context.Context, header Headers) (Caller, error) {
 	case acting && (proxy == "" || caller.Mode != Patient):
 		return Caller{}, InvalidToken()
 	}
-	return caller.WithPermissions(), nil
+	return caller.WithScopes(list(header.Get("NHSD-Scopes"), " ")), nil
 }
 
 // IsIdentityHeader reports whether a lower-case header name carries the caller's identity from a gateway. This includes

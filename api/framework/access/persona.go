@@ -45,7 +45,7 @@ func Personas() []string {
 		"patient-access", "patient-access:NHS-NUMBER", "application-restricted", "app", "privileged-application-restricted",
 		"app:dispensing", "app:auditor", "app:mns", "app:mns2", "app:publisher", "app:deid", "app:reid", "la:ORGANISATION", "nems:ORGANISATION",
 		"app:imms", "app:imms-flu", "app:registrar", "app:recall", "app:bulk", "app:bulk-dars", "app:bars:ORGANISATION",
-		"app:implants", "app:lab",
+		"app:implants", "app:lab", "app:mailbox:ID",
 		"app:proxies", "proxy:PROXY:PATIENT",
 	}
 }
@@ -76,6 +76,9 @@ func PersonaCaller(persona string) (Caller, bool) {
 		caller.Proxy = proxy
 		return caller, proxy != "" && number != ""
 	case "app":
+		if id, ok := MailboxOfScope(argument); ok {
+			return application("sandbox-mailbox:" + id).WithScopes([]string{argument}), true
+		}
 		organisation, refers := strings.CutPrefix(argument, "bars:")
 		caller := application("sandbox-bars", ApplicationScope("booking-and-referral"))
 		caller.Organisation = organisation

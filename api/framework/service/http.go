@@ -7,6 +7,7 @@ import (
 	"net/url"
 
 	"vertebra/api/framework/access"
+	"vertebra/storage/record"
 )
 
 // Route is an operation of a service that streams its HTTP bodies. The server routes the request, applies limits,
@@ -52,7 +53,7 @@ type HTTPCall interface {
 	ExtendDeadline()
 }
 
-// HTTPRequest gives access to the URL and headers of an HTTPCall.
+// HTTPRequest gives access to the URL and headers of an HTTPCall, and to reads that obey those headers.
 type HTTPRequest interface {
 	Method() string
 	Path() string
@@ -66,6 +67,8 @@ type HTTPRequest interface {
 	Header(name string) string
 	// Headers returns all headers by their canonical names.
 	Headers() map[string][]string
+	// View is like Store.View, but accepts data as old as the request's Cache-Control allows, and then sets Age.
+	View(ctx context.Context, subject record.Subject, fn func(record.Reader) error) error
 }
 
 // HTTPResponse sends the response to an HTTPCall.

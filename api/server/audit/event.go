@@ -5,6 +5,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"vertebra/api/framework/access"
 )
 
 // The shape of a FHIR R4 AuditEvent, as far as it is used.
@@ -136,7 +138,10 @@ func agents(r *Record) []agent {
 	} else if len(all) == 0 {
 		all = append(all, agent{Who: reference{Display: "nobody who was known"}, Requestor: true})
 	}
-	if r.Role != "" && r.Mode != modeProxy {
+	switch {
+	case strings.HasPrefix(r.Role, access.MailboxScopePrefix): // it is not the ID of a user's role
+		all[0].Role = []concept{{Text: r.Role}}
+	case r.Role != "" && r.Mode != modeProxy:
 		all[0].Role = []concept{{Coding: []coding{{System: systemRole, Code: r.Role}}}}
 	}
 	if r.Mode != "" {

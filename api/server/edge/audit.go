@@ -163,6 +163,9 @@ func (e *Edge) entry(x *Exchange, op operation, failed *Failure) audit.Entry {
 		case role == "" && len(x.caller.RoleIDs) == 1:
 			entry.Role = x.caller.RoleIDs[0]
 		}
+		if entry.Role == "" && x.caller.Mailbox != "" {
+			entry.Role = access.MailboxScopePrefix + x.caller.Mailbox
+		}
 		if x.caller.IsProxy() {
 			entry.SetProxy(x.caller.Proxy, x.caller.Patient)
 		}

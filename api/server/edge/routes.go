@@ -89,6 +89,8 @@ type routeCall struct {
 	arguments []string
 	// correlation links the response to its log lines.
 	correlation string
+	// age bounds the staleness of what View has read.
+	age age
 	// begun is set once the status has been sent, after which an error can only abort the response.
 	begun bool
 	// leave returns the admission permit, unless the exchange is detached.

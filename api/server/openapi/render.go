@@ -74,6 +74,9 @@ func (d *description) paths(complete func(r *route, o object)) map[string]object
 		if r.Security != none {
 			o["security"] = []object{{r.Security: []string{}}}
 		}
+		if r.Security == "mailbox" { // a token with the mailbox's scope is the alternative
+			o["security"] = []object{{"mailbox": []string{}}, {"bearer": []string{}}}
+		}
 		complete(r, o)
 		if paths[r.path] == nil {
 			paths[r.path] = object{}

@@ -33,6 +33,7 @@ func (s Systems) RecordTypes() []service.RecordType {
 
 func narrowApplication(a, later access.Client) (access.Client, bool) {
 	a.Keys, a.Scopes, a.Attributes = service.Intersect(a.Keys, later.Keys), service.Intersect(a.Scopes, later.Scopes), service.Intersect(a.Attributes, later.Attributes)
+	a.Mailboxes = service.Intersect(a.Mailboxes, later.Mailboxes)
 	a.Privileged, a.CertificateBound = a.Privileged && later.Privileged, a.CertificateBound || later.CertificateBound
 	if a.KeysURL != later.KeysURL {
 		a.KeysURL = ""

@@ -48,7 +48,7 @@ func (r Registry) PutApplication(ctx context.Context, client access.Client) erro
 	if err := client.Check(); err != nil {
 		return err
 	}
-	return r.put(ctx, applicationKey(client.APIKey), client)
+	return r.put(ctx, applicationKey(client.APIKey), client.WithScopes(client.Scopes))
 }
 
 // IssuerKey names the record of a registered identity provider.

@@ -80,8 +80,7 @@ func (c Config) token(ctx context.Context, r *http.Request) (any, error) {
 		caller.Organisation = request.ODS
 	}
 	if request.Scopes != nil {
-		caller.Scopes = request.Scopes
-		caller = caller.WithPermissions()
+		caller = caller.WithScopes(request.Scopes)
 	}
 	resp := map[string]any{"token_type": "Bearer"}
 	if seconds := request.ExpiresIn; seconds != nil {

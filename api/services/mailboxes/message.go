@@ -144,7 +144,7 @@ func messageKey(id string) (record.Key, bool) {
 // ContentSubject returns the subject of a message's chunks, once [Message.WithContentSubject] has chosen it. It is in
 // the mailbox's slot, but has its own transaction queue.
 func (m Message) ContentSubject() record.Subject {
-	return record.Subject("mailbox-content/" + m.Content)
+	return record.Subject(record.ContentPrefix + m.Content)
 }
 
 // WithContentSubject sets Content so that the chunks are in the mailbox's slot. That takes a few thousand hashes.

@@ -17,6 +17,7 @@ import (
 
 	"vertebra/api"
 	"vertebra/api/fhir"
+	"vertebra/api/framework/access"
 	"vertebra/api/server/registry"
 	"vertebra/api/services/pointers"
 	"vertebra/cmd/vertebra/adminapi"
@@ -114,6 +115,13 @@ func (t NameArgs) Validate(registered registry.Registrations) (mistakes, warning
 				mistake += "; there are " + strings.Join(closed.known, ", ")
 			}
 			mistakes = append(mistakes, mistake)
+		}
+	}
+
+	for _, scope := range t.Scopes {
+		_, namesMailbox := access.MailboxOfScope(scope)
+		if strings.HasPrefix(scope, access.MailboxScopePrefix) && !namesMailbox {
+			mistakes = append(mistakes, unknownName("scope", scope, nil)+"; name one mailbox, as in mailbox:X26ABC1")
 		}
 	}
 

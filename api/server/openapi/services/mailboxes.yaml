@@ -2,6 +2,7 @@ tags: {Mailboxes: Mailboxes}
 description: >-
   Mailboxes carries messages of any size between organisations, and events to their subscribers. The schemas are those of version 1.
   With `Accept: application/vnd.mesh.v2+json` the responses are those of version 2.
+  A request has either the signature of its mailbox, or the token of an application with the scope `mailbox:ID`.
 defaults:
   security: mailbox
   reads: {types: [application/octet-stream]}

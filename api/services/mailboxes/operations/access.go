@@ -42,10 +42,17 @@ func (s *Server) useNonce(ctx context.Context, a mailboxes.Authorization, now ti
 	}))
 }
 
-// Mailbox returns a mailbox's registration, if it has one. It confirms a miss with a linearizable read, because the
-// mailbox may be new.
+// Mailbox returns a mailbox's registration, if it has one.
 func (s *Server) Mailbox(ctx context.Context, id string) (m mailboxes.Mailbox, found bool, err error) {
-	for _, age := range [...]time.Duration{registryAge, 0} {
+	return s.mailboxWithin(ctx, id, registryAge)
+}
+
+// mailboxWithin returns a registration that is at most maxAge old. It confirms a miss with a linearizable read, because
+// the mailbox may be new.
+func (s *Server) mailboxWithin(
+	ctx context.Context, id string, maxAge time.Duration,
+) (m mailboxes.Mailbox, found bool, err error) {
+	for _, age := range [...]time.Duration{maxAge, 0} {
 		err = s.env.Store.Within(age)(ctx, mailboxes.RegistrySubject(id), func(r record.Reader) (err error) {
 			m, found, err = mailboxes.Find(r, id)
 			return err

@@ -152,7 +152,7 @@ func (u *decompressingReader) Read(b []byte) (int, error) {
 			return 0, io.EOF
 		}
 		u.chunks++
-		d, err := u.on.open(u.ctx, u.message.To, u.message.ID, u.chunks)
+		d, err := u.on.open(u.ctx, u.on.env.Store.View, u.message.To, u.message.ID, u.chunks)
 		if err != nil {
 			return 0, err
 		}
@@ -187,7 +187,7 @@ func (s *rawReader) Read(b []byte) (int, error) {
 		if s.chunks == s.message.Chunks {
 			return 0, io.EOF
 		}
-		d, err := s.on.open(s.ctx, s.message.To, s.message.ID, s.chunks+1)
+		d, err := s.on.open(s.ctx, s.on.env.Store.View, s.message.To, s.message.ID, s.chunks+1)
 		if err != nil {
 			return 0, err
 		}

@@ -42,7 +42,7 @@ func (c *call) list(ctx context.Context) error {
 	}
 	var page mailboxes.Page
 	var count int
-	err = c.server.env.Store.View(ctx, mailboxes.Subject(c.mailbox.ID), func(r record.Reader) (err error) {
+	err = c.view(ctx, mailboxes.Subject(c.mailbox.ID), func(r record.Reader) (err error) {
 		page, err = mailboxes.List(r, c.mailbox.ID, l)
 		count = len(page.IDs)
 		if err == nil && !page.Whole && c.format == mailboxes.FormatV2 {
@@ -65,7 +65,7 @@ func (c *call) count(ctx context.Context) error {
 	}
 	var count int
 	var all bool
-	err = c.server.env.Store.View(ctx, mailboxes.Subject(c.mailbox.ID), func(r record.Reader) (err error) {
+	err = c.view(ctx, mailboxes.Subject(c.mailbox.ID), func(r record.Reader) (err error) {
 		count, all, err = mailboxes.Count(r, c.mailbox.ID, mailboxes.MaxCount)
 		return err
 	})
@@ -107,7 +107,7 @@ func (c *call) download(ctx context.Context) error {
 		return err
 	}
 	defer done()
-	d, err := c.server.open(ctx, c.mailbox.ID, id, n)
+	d, err := c.server.open(ctx, c.view, c.mailbox.ID, id, n)
 	if err != nil {
 		return err
 	}
@@ -143,7 +143,7 @@ func (c *call) describe(ctx context.Context, id string, n int) error {
 	defer cancel()
 	var m mailboxes.Message
 	bytes := unknownLength
-	err := c.server.env.Store.View(ctx, mailboxes.SubjectOf(id, c.mailbox.ID), func(r record.Reader) (err error) {
+	err := c.view(ctx, mailboxes.SubjectOf(id, c.mailbox.ID), func(r record.Reader) (err error) {
 		if m, err = mailboxes.FindHead(r, c.mailbox.ID, id); err != nil {
 			return err
 		}
@@ -258,11 +258,11 @@ type download struct {
 }
 
 // open starts reading chunk n of a message in an inbox.
-func (s *Server) open(ctx context.Context, mailbox, id string, n int) (*download, error) {
+func (s *Server) open(ctx context.Context, view people.ViewFunc, mailbox, id string, n int) (*download, error) {
 	d := &download{ctx: ctx, on: s, onProgress: func() {}}
 	ctx, cancel := context.WithTimeout(ctx, s.node.Wait)
 	defer cancel()
-	err := s.env.Store.View(ctx, mailboxes.SubjectOf(id, mailbox), func(r record.Reader) (err error) {
+	err := view(ctx, mailboxes.SubjectOf(id, mailbox), func(r record.Reader) (err error) {
 		d.shards = s.env.Store.Since(r)
 		if d.message, d.piece, err = mailboxes.FindMessage(r, mailbox, id); err != nil {
 			return err

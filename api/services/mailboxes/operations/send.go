@@ -246,20 +246,13 @@ func (s *Server) upload(ctx context.Context, m mailboxes.Message, n int, body *c
 	return m, err
 }
 
-// uploadBody writes and commits the pieces. If another attempt completes the chunk, it still reads the rest: Commit
-// compares the hashes, and an unread body would close the connection before the response.
+// uploadBody opens the attempt, writes its pieces and commits them.
 func (s *Server) uploadBody(ctx context.Context, u mailboxes.Upload, body *content, name idFunc) (m mailboxes.Message, err error) {
-	var all mailboxes.UploadSummary
 	done, err := s.uploadStep(ctx, u, u.Open)
-	for ; err == nil && len(body.piece) > 0; all.Pieces++ {
-		if !done {
-			done, err = s.uploadPiece(ctx, u, all.Pieces, body.piece)
-		}
-		all.Bytes += int64(len(body.piece))
-		if err == nil {
-			err = body.next()
-		}
+	if err != nil {
+		return m, err
 	}
+	all, err := s.uploadPieces(ctx, u, body, done)
 	if err != nil {
 		return m, err
 	}
@@ -281,13 +274,38 @@ func (s *Server) uploadStep(ctx context.Context, u mailboxes.Upload, step func(*
 	return done, err
 }
 
-// uploadPiece writes one piece, within the node's limit of piecesAtOnce.
-func (s *Server) uploadPiece(ctx context.Context, u mailboxes.Upload, piece int, body []byte) (bool, error) {
-	select {
-	case s.pieces <- struct{}{}:
-	case <-ctx.Done():
-		return false, ctx.Err()
+// uploadPieces writes the pieces of a body, unless done reports that the chunk is complete. No piece is in flight when
+// it returns.
+//
+// If another attempt completes the chunk, it still reads the rest: Commit compares the hashes, and an unread body would
+// close the connection before the response.
+func (s *Server) uploadPieces(
+	ctx context.Context, u mailboxes.Upload, body *content, done bool,
+) (all mailboxes.UploadSummary, err error) {
+	ctx, cancel := context.WithCancel(ctx)
+	window := newPieceWindow(s.pieces)
+	window.outcome.done = done
+	defer func() {
+		cancel()
+		_ = window.wait() // only after an earlier error are there pieces left
+	}()
+	for len(body.piece) > 0 {
+		number, piece, buffer := all.Pieces, body.piece, body.buffer
+		started := window.start(ctx, func() (bool, error) {
+			defer s.buffers.Put(buffer)
+			return s.uploadStep(ctx, u, func(tx *txn.Tx) (bool, error) { return u.Piece(tx, number, piece) })
+		})
+		if started { // the buffer now belongs to the piece
+			body.buffer = s.buffers.Get().(*[]byte)
+		}
+		if err := window.outcome.err; err != nil {
+			return all, err
+		}
+		all.Pieces++
+		all.Bytes += int64(len(piece))
+		if err := body.next(); err != nil {
+			return all, err
+		}
 	}
-	defer func() { <-s.pieces }()
-	return s.uploadStep(ctx, u, func(tx *txn.Tx) (bool, error) { return u.Piece(tx, piece, body) })
+	return all, window.wait()
 }

@@ -10,6 +10,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/api/services/mailboxes"
@@ -19,10 +20,10 @@ import (
 
 // Module returns the mailbox service. It has no gRPC API, because its bodies are streamed.
 func (s *Server) Module() service.Module {
-	// Mailboxes use their own authentication instead of tokens.
+	// The service authenticates its callers itself, because a signature needs no token.
 	var table access.Policy
 	for _, r := range routes() {
-		without := "the mailbox's own password and key"
+		without := "the mailbox's own password and key can take its place"
 		if r.open {
 			without = "addresses of mailboxes are public"
 		}
@@ -95,6 +96,8 @@ type Config struct {
 	Notifier func(workflow string) string
 	// Withholds reports whether a notification may no longer be handed over.
 	Withholds func(context.Context, service.Message) (bool, error)
+	// Opens reports whether a caller's token opens a mailbox.
+	Opens func(ctx context.Context, caller access.Caller, mailbox string) (bool, error)
 	// Uncollected stores the dead letter of a notification that expires. It must be pure.
 	Uncollected func(tx *txn.Tx, m service.Message, arrived, now time.Time) error
 }
@@ -103,7 +106,7 @@ type Config struct {
 type Server struct {
 	env       *service.Env
 	node      Config
-	pieces    semaphore
+	pieces    piecePermits
 	buffers   sync.Pool
 	tallies   mailboxes.CountCache
 	workflows *mailboxes.WorkflowIndex
@@ -112,16 +115,10 @@ type Server struct {
 // NewServer returns a new Server.
 func NewServer(e *service.Env, node Config) *Server {
 	return &Server{
-		env: e, node: node, pieces: make(semaphore, piecesAtOnce), workflows: mailboxes.NewWorkflowIndex(),
+		env: e, node: node, pieces: newPiecePermits(), workflows: mailboxes.NewWorkflowIndex(),
 		buffers: sync.Pool{New: func() any { b := make([]byte, mailboxes.MaxInline); return &b }},
 	}
 }
-
-// piecesAtOnce limits a node's concurrent piece writes to about one log entry, which bounds the delay for small writes.
-const piecesAtOnce = 4
-
-// semaphore is a semaphore.
-type semaphore chan struct{}
 
 // route is one operation. The first "*" of its path is the mailbox, unless it is open.
 type route struct {
@@ -155,12 +152,9 @@ func (s *Server) boundRoutes() []service.Route {
 	for _, r := range routes() {
 		r.Admit = func(ctx context.Context, h service.HTTPCall) (access.Caller, func(context.Context) error, error) {
 			c := &call{HTTPCall: h, server: s, format: mailboxes.ParseAccept(h.Request().Header("Accept"))}
-			err := c.admit(ctx, r.open)
-			var caller access.Caller
-			if c.mailbox.ID != "" {
-				caller = access.Caller{Mode: "mailbox", Application: c.mailbox.ID, Organisation: c.mailbox.ODS}
-			}
-			return caller, func(ctx context.Context) error { return r.handle(c, ctx) }, err
+			c.view, c.registryAge = s.env.Store.View, registryAge
+			err := c.admit(ctx, r)
+			return c.caller, func(ctx context.Context) error { return r.handle(c, ctx) }, err
 		}
 		all = append(all, r.Route)
 	}
@@ -174,6 +168,12 @@ type call struct {
 	format mailboxes.Format
 	// mailbox is the caller's mailbox, if it has authenticated.
 	mailbox mailboxes.Mailbox
+	// caller is the identity for the audit entry and the rate limits. It is zero for an anonymous request.
+	caller access.Caller
+	// view reads messages. It is linearizable, unless a request with a token accepts stale data.
+	view people.ViewFunc
+	// registryAge is how stale a registration may be for this request.
+	registryAge time.Duration
 }
 
 // Header names, in the canonical form of net/http.
@@ -183,12 +183,20 @@ const (
 )
 
 // admit validates the request and correlation IDs, and authenticates the caller.
-func (c *call) admit(ctx context.Context, open bool) error {
+func (c *call) admit(ctx context.Context, r route) error {
 	for _, name := range [...]string{headerRequestID, headerCorrelationID} {
 		if id := c.Request().Header(name); id != "" && !fhir.IsUUID(id) {
 			return mailboxes.BadHeader(strings.ToLower(name))
 		}
 	}
+	if r.open || hasScheme(c.Request().Header("Authorization"), "NHSMESH") {
+		return c.admitSignature(ctx, r.open)
+	}
+	return c.admitToken(ctx, r.Writes)
+}
+
+// admitSignature authenticates a request by its signature, which an open route does not require.
+func (c *call) admitSignature(ctx context.Context, open bool) error {
 	// An unknown mailbox gets the same error as a wrong password.
 	a, ok := mailboxes.ParseAuthorization(c.Request().Header("Authorization"))
 	if !ok && open {
@@ -202,7 +210,10 @@ func (c *call) admit(ctx context.Context, open bool) error {
 	if open && errors.As(err, &refused) {
 		return nil
 	}
-	c.mailbox = mailbox
+	if mailbox.ID != "" {
+		c.mailbox = mailbox
+		c.caller = access.Caller{Mode: "mailbox", Application: mailbox.ID, Organisation: mailbox.ODS}
+	}
 	return err
 }
 

@@ -27,9 +27,8 @@ func (c *call) track(ctx context.Context) error {
 	if id == "" && localID == "" {
 		return mailboxes.BadParameter("messageID")
 	}
-	current := c.server.env.Store.Within(0)
 	var m mailboxes.Message
-	err := current(ctx, mailboxes.Subject(c.mailbox.ID), func(r record.Reader) (err error) {
+	err := c.view(ctx, mailboxes.Subject(c.mailbox.ID), func(r record.Reader) (err error) {
 		if id != "" {
 			m, err = mailboxes.FindSent(r, c.mailbox.ID, id)
 		} else {
@@ -40,14 +39,14 @@ func (c *call) track(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	err = current(ctx, mailboxes.SubjectOf(m.ID, m.To), func(r record.Reader) (err error) {
+	err = c.view(ctx, mailboxes.SubjectOf(m.ID, m.To), func(r record.Reader) (err error) {
 		m, err = mailboxes.Track(r, m)
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	to, _, err := c.server.Mailbox(ctx, m.To)
+	to, _, err := c.server.mailboxWithin(ctx, m.To, c.registryAge)
 	if err != nil {
 		return err
 	}
