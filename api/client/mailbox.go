@@ -23,12 +23,20 @@ const maxChunks = 9999
 type Mailbox struct {
 	pool                    *pool
 	id, password, sharedKey string
+	// If set, session supplies a token in place of the signatures.
+	session *session
+}
+
+// OpenMailbox returns a mailbox that uses the client's own credentials, which must be those of an application with the
+// scope mailbox:ID. Its reads wait for no commit, and obey WithMaxAge. OpenMailbox itself sends no request.
+func (c *Client) OpenMailbox(id string) *Mailbox {
+	return &Mailbox{pool: c.pool, id: id, session: c.session}
 }
 
 // Mailbox returns a mailbox that uses the client's connections. It signs its requests with its own secrets, and does
-// not use the client's credentials.
+// not use the client's credentials. Each signature costs a commit, so prefer [Client.OpenMailbox].
 func (c *Client) Mailbox(id, password, sharedKey string) *Mailbox {
-	return &Mailbox{c.pool, id, password, sharedKey}
+	return &Mailbox{pool: c.pool, id: id, password: password, sharedKey: sharedKey}
 }
 
 // Inbox iterates over the IDs of the waiting messages, oldest first. If set, workflow selects the messages. The loop
@@ -107,9 +115,19 @@ func (m *Mailbox) Do(ctx context.Context, req Request, opts ...Option) (*Respons
 		return nil, err
 	}
 	req.Path = "/messageexchange/" + m.id + req.Path
-	req, err := req.prepare(http.Header{"Accept": {"application/vnd.mesh.v2+json"}}, opts)
+	defaults := http.Header{}
+	if m.session != nil {
+		for name, values := range m.session.credentials.Header {
+			defaults[http.CanonicalHeaderKey(name)] = values
+		}
+	}
+	defaults.Set("Accept", "application/vnd.mesh.v2+json")
+	req, err := req.prepare(defaults, opts)
 	if err != nil {
 		return nil, err
+	}
+	if m.session != nil {
+		return m.pool.run(ctx, &call{req: req, session: m.session})
 	}
 	return m.pool.run(ctx, &call{req: req, sign: m.sign})
 }

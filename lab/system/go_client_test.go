@@ -237,7 +237,9 @@ func (s lossySandbox) checkSubscriptions(t *testing.T) {
 
 func (s lossySandbox) checkMailboxes(t *testing.T) {
 	ctx := t.Context()
-	from, to := s.Mailbox("X26ABC1", "password", "TestKey"), s.Mailbox("X26ABC2", "password", "TestKey")
+	owner := s.as(t, "app:mailbox:X26ABC2")
+	from, to := s.Mailbox("X26ABC1", "password", "TestKey"), owner.OpenMailbox("X26ABC2")
+	collectItems(owner.OpenMailbox("X26ABC1").Inbox(ctx, "")).mustFail(t, client.ErrForbidden)
 	var sent, received []string
 	for range 12 {
 		sent = append(sent, resultOf(from.Send(ctx, "X26ABC2", "TEST", []byte("text"))).must(t))
