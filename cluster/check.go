@@ -61,7 +61,7 @@ func (n *Node) Check(ctx context.Context, o CheckOptions) (CheckReport, error) {
 		return report, err
 	}
 	if err := n.host.Workers.Indexer.Sync(ctx); err != nil {
-		return report, err
+		return report, shard.FromIndex(err)
 	}
 	c := &indexCheck{options: o, report: &report, expected: map[indexedID]index.TermDigest{}}
 	if err := n.compareIndex(ctx, c); err != nil {

@@ -114,10 +114,10 @@ func TestACompletedRebuildIsFlushed(t *testing.T) {
 		defer CloseNode(t, n)
 		Update(t, n, "s", record.RequestID{}, Put("s", "ann", "leeds"))
 		r, indexer := n.Table().ShardOf("s").Local(), n.Host().Workers.Indexer
-		NoError(t, indexer.Discard(r))
+		NoError(t, indexer.Discard(&r.Indexing))
 		Update(t, n, "s", record.RequestID{}, Put("s", "anne", "leeds"))
 		applied := r.State.AppliedIndex()
-		indexer.Resume(r)
+		indexer.Resume(&r.Indexing)
 		Until(t, "the index is rebuilt", r.IsSearchable)
 		Until(t, "the store is flushed", func() bool { return r.State.DurableIndex() >= applied })
 	})

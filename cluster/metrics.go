@@ -172,7 +172,7 @@ func (m *nodeMetrics) Collect(to chan<- prometheus.Metric) {
 	gauge(m.indexSegments, float64(indexed.Segments))
 	gauge(m.indexDisk, float64(indexed.DiskBytes))
 	gauge(m.indexRefused, 0)
-	gauge(m.indexRemaining, m.host.Workers.Indexer.Remaining().Seconds())
+	gauge(m.indexRemaining, m.host.Workers.Indexer.Backlog().Remaining.Seconds())
 	s, err := m.sources.encryption()
 	if err != nil || !s.On {
 		return // omit the encryption metrics

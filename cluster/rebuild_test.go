@@ -26,18 +26,24 @@ func TestSearchDuringIndexRebuild(t *testing.T) {
 		t.Cleanup(func() { CloseNode(t, n) })
 		Populate(t, n, 100)
 		r := n.Table().Shards()[1].Local()
-		if err := n.Host().Workers.Indexer.Discard(r); err != nil {
+		if err := n.Host().Workers.Indexer.Discard(&r.Indexing); err != nil {
 			t.Fatal(err)
 		}
 		Update(t, n, "late", record.RequestID{}, Put("late", "zoe", "leeds"))
+		if s, err := n.Status(t.Context()); err != nil || !s.Healthy || len(s.ReplicaBacklogs()) != 1 {
+			t.Errorf("before a search has failed: %v\n%s", err, s.Text())
+		}
 		q, _ := ParseQuery([]byte("200 2 leeds"))
 		if found, err := n.Search(t.Context(), q, cluster.Freshness{}); !errors.Is(err, cluster.ErrUnavailable) {
 			t.Errorf("without the index: %d found, %v", len(found.Matches), err)
 		}
+		if s, err := n.Status(t.Context()); err != nil || s.Healthy {
+			t.Errorf("after a search has failed: %v\n%s", err, s.Text())
+		}
 		if found, _ := Find(t, n, FieldName, "zoe", 5); len(found) != 1 {
 			t.Errorf("%d are found by a posting", len(found))
 		}
-		n.Host().Workers.Indexer.Resume(r)
+		n.Host().Workers.Indexer.Resume(&r.Indexing)
 		Until(t, "rebuilt", r.IsSearchable)
 		if found, _ := Find(t, n, FieldTown, "leeds", 200); len(found) != 101 {
 			t.Errorf("finds %d of 101", len(found))
@@ -62,8 +68,8 @@ func TestRebuildCoversEntriesThatAreNotYetVisible(t *testing.T) {
 			done <- err
 		}()
 		Until(t, "applied", func() bool { return r.State.AppliedIndex() > r.FedIndex() })
-		err := errors.Join(n.Host().Workers.Indexer.Discard(r), r.State.DropQueue(r.State.AppliedIndex()))
-		n.Host().Workers.Indexer.Resume(r)
+		err := errors.Join(n.Host().Workers.Indexer.Discard(&r.Indexing), r.State.DropQueue(r.State.AppliedIndex()))
+		n.Host().Workers.Indexer.Resume(&r.Indexing)
 		Pause(t, time.Second)
 		resume()
 		NoError(t, err, <-done)
@@ -90,7 +96,7 @@ func TestPostingsStandInForTheIndex(t *testing.T) {
 		n.UpdateAll(t.Context(), asks)
 		r := n.Table().Shards()[1].Local()
 		Until(t, "made", func() bool { return r.Jobs.IsReindexed(t.Context()) })
-		if err := n.Host().Workers.Indexer.Discard(r); err != nil {
+		if err := n.Host().Workers.Indexer.Discard(&r.Indexing); err != nil {
 			t.Fatal(err)
 		}
 		if found, err := n.Search(t.Context(), inTown("smith", "town7"), cluster.Freshness{}); err != nil || len(found.Matches) != 1 {

@@ -356,7 +356,7 @@ func (rs *replicaSet) erase(ctx context.Context, id ShardID, next datadir.Holdin
 	}
 	if state := rs.host.Store.LookupShard(storage.ShardID(id)); state != nil && id > 0 { // nil if another shard owns its slots
 		if err := rs.host.Workers.Indexer.Erase(ctx, state); err != nil {
-			return err
+			return shard.FromIndex(err)
 		}
 	}
 	if err := rs.host.Store.DropShard(storage.ShardID(id)); err != nil {

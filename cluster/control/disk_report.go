@@ -80,13 +80,14 @@ func (g *Control) diskReport() *placement.DiskReport {
 
 // indexReport describes the search indexes that this node is building, or returns nil if there are none.
 func (g *Control) indexReport() *placement.IndexReport {
-	shards, done := g.Host.Workers.Indexer.Unindexed()
-	if len(shards) == 0 {
+	b := g.Host.Workers.Indexer.Backlog()
+	if len(b.Shards) == 0 {
 		return nil
 	}
-	left := g.Host.Workers.Indexer.Remaining()
-	report := &placement.IndexReport{Percent: min(int(100*done), 99), SecondsLeft: int64(math.Ceil(left.Seconds()))}
-	for _, id := range shards {
+	report := &placement.IndexReport{
+		Percent: min(int(100*b.Done), 99), SecondsLeft: int64(math.Ceil(b.Remaining.Seconds())), Brief: b.Brief,
+	}
+	for _, id := range b.Shards {
 		report.Shards = append(report.Shards, placement.ShardID(id))
 	}
 	return report

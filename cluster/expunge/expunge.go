@@ -189,7 +189,7 @@ func (w *worker) rewrite(ctx context.Context, due batch) error {
 	}
 	w.waitFor(ctx, "the rewrite of its search index")
 	if err := w.host.Workers.Indexer.Sync(ctx); err != nil {
-		return err
+		return shard.FromIndex(err)
 	}
 	if err := w.host.Index.Rewrite(ctx); err != nil {
 		return err

@@ -12,6 +12,8 @@ type IndexReport struct {
 	// Percent is how much of the work is done. SecondsLeft is 0 if it is not known.
 	Percent     int   `json:"percent,omitempty"`
 	SecondsLeft int64 `json:"secondsLeft,omitempty"`
+	// Brief means that the work has only just begun, will not take long, and has failed no search.
+	Brief bool `json:"brief,omitempty"`
 }
 
 // lacks reports whether the node is building the index of a shard. r may be nil.
@@ -49,10 +51,15 @@ func (s *Status) AddSearches(reports map[string]*IndexReport) {
 	for _, shard := range s.Shards {
 		builds := func(r ReplicaStatus) bool { return r.Up && reports[r.Node].lacks(shard.ID) }
 		serves := func(r ReplicaStatus) bool { return r.Up && !builds(r) && !s.isCopying(shard.ID, r.Node) }
-		if slices.ContainsFunc(shard.Replicas, builds) && !slices.ContainsFunc(shard.Replicas, serves) {
-			g.add(shard.ID, problemText{Risk, KindSearchIndex, "", "has", "have",
-				"no replica with a complete search index: recalls and fuzzy searches fail until one is built"})
+		if !slices.ContainsFunc(shard.Replicas, builds) || slices.ContainsFunc(shard.Replicas, serves) {
+			continue
 		}
+		severity := Note
+		if slices.ContainsFunc(shard.Replicas, func(r ReplicaStatus) bool { return builds(r) && !reports[r.Node].Brief }) {
+			severity = Risk
+		}
+		g.add(shard.ID, problemText{severity, KindSearchIndex, "", "has", "have",
+			"no replica with a complete search index: recalls and fuzzy searches fail until one is built"})
 	}
 	s.AddProblems(append(g.problems(), s.remoteSearches()...)...)
 }

@@ -17,6 +17,7 @@ import (
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard/candidates"
 	"vertebra/cluster/shard/detour"
+	"vertebra/cluster/shard/indexer"
 	"vertebra/cluster/shard/leasepolicy"
 	"vertebra/consensus"
 	"vertebra/consensus/transport"
@@ -112,7 +113,12 @@ func NewHost(ctx context.Context, c HostConfig) *Host {
 		Background:      Background{Ctx: ctx, stop: stop},
 		failed:          c.Failed,
 	}
-	h.Workers = BackgroundWork{Scheduler: c.Scheduler, Indexer: newIndexer(h), Recalled: c.RecallIndex}
+	h.Workers = BackgroundWork{Scheduler: c.Scheduler, Recalled: c.RecallIndex}
+	h.Workers.Indexer = indexer.New(indexer.Config{
+		Profiles: c.Profiles, Recalled: c.RecallIndex, Scheduler: c.Scheduler, Clock: c.Clock, Log: h.Log,
+		Store:  func() *storage.Store { return h.Store },
+		Engine: func() *index.Engine { return h.Index },
+	})
 	h.rounds = roundBatcher{host: h, peers: map[string]*rounds{}}
 	h.refresher = refresher{host: h}
 	h.voter = voter{clock: c.Clock, shards: map[ShardID]*shardPromises{}}
@@ -129,12 +135,12 @@ func (h *Host) SetCluster(peers Peers, places ClusterMap) {
 }
 
 // openGroups returns the number of the node's open replicas, including that of the control group.
-func (h *Host) openGroups() int { return len(*h.Workers.Indexer.replicas.Load()) + 1 }
+func (h *Host) openGroups() int { return h.Workers.Indexer.Replicas() + 1 }
 
 // BackgroundWork groups the work that runs off the write path.
 type BackgroundWork struct {
 	Scheduler *background.Scheduler
-	Indexer   *Indexer
+	Indexer   *indexer.Indexer
 	Recalled  candidates.RecallIndexing
 	searches  candidates.Gate
 }

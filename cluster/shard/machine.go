@@ -74,7 +74,7 @@ func (m machine) apply(batch []storage.Entry) ([][]any, error) {
 		}
 	}
 	if m.replica.State.Bounds().Generation != generation {
-		if err := m.replica.Host.Workers.Indexer.updateSearchable(m.replica); err != nil {
+		if err := m.replica.Host.Workers.Indexer.UpdateSearchable(&m.replica.Indexing); err != nil {
 			return nil, err
 		}
 	}

@@ -68,7 +68,7 @@ func (t *Table) HandleMerge(ctx context.Context, q MergeRequest) (ready bool, er
 	}
 	for i, generation := range []uint32{q.Generation, q.IntoGeneration} {
 		r := both[i]
-		if b := r.State.Bounds(); r.behind() || b.Generation != generation || b.PendingChild != 0 || b.MigratingKeys() || b.MergeTarget != 0 || !r.indexing.searchable.Load() {
+		if b := r.State.Bounds(); r.behind() || b.Generation != generation || b.PendingChild != 0 || b.MigratingKeys() || b.MergeTarget != 0 || !r.IsSearchable() {
 			return false, nil
 		}
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"vertebra/cluster/shard/indexer"
 	"vertebra/cluster/shard/pending"
 	"vertebra/consensus"
 	"vertebra/storage"
@@ -27,7 +28,10 @@ func (s *Shard) OpenReplica(newJobs func(*Replica) Jobs, control settings) (*Rep
 	if control != nil {
 		return r, control.ReloadControl(state)
 	}
-	return r, h.Workers.Indexer.open(r)
+	return r, h.Workers.Indexer.Open(&r.Indexing, indexer.Source{
+		ID: storage.ShardID(r.ID), State: state, Ctx: r.Ctx, KeepOpen: r.life.RLocker(), Visible: r.Visible.Load,
+		HasAllTerms: func(ctx context.Context) bool { return r.Group() != nil && r.Jobs.HasAllTerms(ctx) },
+	})
 }
 
 func newReplica(s *Shard, state *storage.Shard, control settings) *Replica {
@@ -117,7 +121,7 @@ func (r *Replica) Close() error {
 	r.life.Lock()
 	r.end()
 	r.life.Unlock()
-	r.Host.Workers.Indexer.close(r)
+	r.Host.Workers.Indexer.Close(&r.Indexing)
 	if link := r.link.Load(); link != nil {
 		_ = link.Close()
 	}

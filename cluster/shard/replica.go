@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"vertebra/cluster/shard/indexer"
 	"vertebra/consensus"
 	"vertebra/consensus/condlock"
 	"vertebra/consensus/pacing"
@@ -52,7 +53,7 @@ type Replica struct {
 	Lease      holder
 	AsLeader   asLeader
 	asFollower asFollower
-	indexing   indexed
+	Indexing   indexer.Replica
 	// copying is the progress of this replica's copy, and claims lists the members that are receiving one.
 	copying copyProgress
 	claims  copyClaims
@@ -211,7 +212,7 @@ func (r *Replica) AdvanceVisible() {
 	if r.Lease.pending != nil {
 		r.Lease.pending.Release(r.Visible.Load())
 	}
-	r.Host.Workers.Indexer.wake()
+	r.Host.Workers.Indexer.Wake()
 	r.showSplit(to)
 	r.showFrozen(to)
 	r.Jobs.OnVisible(to)
@@ -268,11 +269,21 @@ func (r *Replica) ReloadSettings() {
 	}
 }
 
-// FromIndex turns the errors of index into this package's.
+// IsSearchable reports whether the search index and its queue together cover the replica's records.
+func (r *Replica) IsSearchable() bool { return r.Indexing.IsSearchable() }
+
+// isIndexed reports whether searches can use the index for this replica.
+func (r *Replica) isIndexed() bool { return r.Host.Workers.Indexer.Serves(&r.Indexing) }
+
+// FromIndex turns the errors of index and indexer into this package's.
 func FromIndex(err error) error {
 	switch {
 	case err == nil:
 		return nil
+	case errors.Is(err, indexer.ErrBehind):
+		return errNotIndexed
+	case errors.Is(err, indexer.ErrReshaped):
+		return ErrNoReplica
 	case errors.Is(err, index.ErrClosed):
 		return ErrClosed
 	case errors.Is(err, index.ErrFailed):

@@ -37,10 +37,10 @@ func (r *Replica) ReplaceState(atLeast uint64) (err error) {
 		return err
 	}
 	hop.snapshot(manifest)
-	if err := r.Host.Workers.Indexer.Discard(r); err != nil {
-		return err
+	if err := r.Host.Workers.Indexer.Discard(&r.Indexing); err != nil {
+		return FromIndex(err)
 	}
-	defer r.Host.Workers.Indexer.Resume(r)
+	defer r.Host.Workers.Indexer.Resume(&r.Indexing)
 	_, err = importer.Commit(nil)
 	if err != nil {
 		return fmt.Errorf("cluster: shard %d: %w", r.ID, err)

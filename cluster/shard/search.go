@@ -228,7 +228,7 @@ func (t *Table) searchVisible(
 		s = s.Next()
 	}
 	if errors.Is(err, index.ErrDamaged) || errors.Is(err, index.ErrFailed) {
-		t.Host.Workers.Indexer.damaged.Store(true)
+		t.Host.Workers.Indexer.MarkDamaged()
 		err = errNotIndexed
 	}
 	if errors.Is(err, errNotIndexed) {

@@ -71,7 +71,7 @@ func (t *Table) newSearchRace(q *index.Query, f Freshness) *race[SearchResult] {
 			found, err := t.SearchLocal(ctx, q, f, in)
 			if errors.Is(err, errNotIndexed) {
 				needsIndex.Store(true)
-				if left := t.Host.Workers.Indexer.Remaining(); left > ConfirmTimeout && slices.ContainsFunc(in, onlyHere) {
+				if left := t.Host.Workers.Indexer.Backlog().Remaining; left > ConfirmTimeout && slices.ContainsFunc(in, onlyHere) {
 					err = Retry(errIndexRebuilding, left)
 				}
 			}

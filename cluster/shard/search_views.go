@@ -45,9 +45,8 @@ type searchSource struct {
 func (s *searchSource) openWithIndex(h *Host) (at Position, err error) {
 	epochs := make([]uint64, len(s.replicas))
 	for i, r := range s.replicas {
-		epochs[i] = r.indexing.epoch.Load()
-		if !r.isIndexed() {
-			return at, errNotIndexed
+		if epochs[i], err = h.Workers.Indexer.BeginSearch(&r.Indexing); err != nil {
+			return at, FromIndex(err)
 		}
 	}
 	// Open the index reader before the views, so that it contains nothing newer than they do.
@@ -59,8 +58,8 @@ func (s *searchSource) openWithIndex(h *Host) (at Position, err error) {
 	}
 	defer readtrace.From(s.ctx).Since(readtrace.SearchIndex, time.Now())
 	for i, r := range s.replicas {
-		if err := h.Workers.Indexer.catchUp(r, epochs[i], s.Views[i]); err != nil {
-			return at, err
+		if err := h.Workers.Indexer.CatchUp(&r.Indexing, epochs[i], s.Views[i]); err != nil {
+			return at, FromIndex(err)
 		}
 	}
 	s.Derived = h.Workers.Recalled.Documents

@@ -55,7 +55,7 @@ func (t *Table) HandleSplit(q SplitRequest) (SplitResponse, error) {
 		return resp, nil
 	}
 	b := r.State.Bounds()
-	if resp.Ready = ShardID(b.PendingChild) == q.New && !b.MigratingKeys() && r.indexing.searchable.Load() && !t.Host.Store.CompactionBacklogged(); !resp.Ready {
+	if resp.Ready = ShardID(b.PendingChild) == q.New && !b.MigratingKeys() && r.IsSearchable() && !t.Host.Store.CompactionBacklogged(); !resp.Ready {
 		return resp, nil
 	}
 	return resp, r.State.Flush()

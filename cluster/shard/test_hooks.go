@@ -22,8 +22,8 @@ func (r *Replica) FedIndex() uint64 { return r.feed.fed.Load() }
 
 // StallResize makes a searchable replica report that it is not, which delays splits and merges until resume is called.
 func (r *Replica) StallResize() (resume func()) {
-	r.indexing.searchable.Store(false)
-	return func() { r.indexing.searchable.Store(true) }
+	r.Indexing.SetSearchable(false)
+	return func() { r.Indexing.SetSearchable(true) }
 }
 
 // Promises returns the replica's latest promises, which may have ended.

@@ -141,6 +141,9 @@ var forbidden = []struct {
 	{"the selection of candidates needs no replica", func(i imports) bool {
 		return i.own && i.from == "cluster/shard/candidates" && !within(i.to, "storage", "index", "cluster/shard/readtrace")
 	}},
+	{"the indexer needs no replica", func(i imports) bool {
+		return i.own && i.from == "cluster/shard/indexer" && i.to == "cluster/shard"
+	}},
 	{"only storage imports pebble", func(i imports) bool {
 		// bench/peers uses Pebble as its baseline, and labdisk implements Pebble's file system.
 		return within(i.to, "github.com/cockroachdb/pebble", "github.com/cockroachdb/pebble/v2") && !within(i.from, "storage", "lab/labdisk", "bench/peers")

@@ -367,7 +367,7 @@ func plants() []plant {
 		},
 		{
 			name:  "a search does not wait for the index to catch up",
-			edits: []edit{{"cluster/shard/indexer.go", "r.indexing.followed.Load() < view.At(); portions++", "portions < 0; portions++"}},
+			edits: []edit{{"cluster/shard/indexer/indexer.go", "r.followed.Load() < view.At(); portions++", "portions < 0; portions++"}},
 		},
 		{
 			name: "a delivery that its target does not take is dropped", shards: 3,

@@ -1,4 +1,4 @@
-package shard
+package indexer
 
 import (
 	"context"
@@ -29,17 +29,17 @@ type sketchEpoch struct {
 // searches for each birth date would take ten times as long, which in a nation is tens of thousands after every start.
 func (x *Indexer) PreloadSketches(ctx context.Context) {
 	done := map[*Replica]sketchEpoch{}
-	for pacing.SleepOn(ctx, x.host.Clock.Base, preloadEvery) {
+	for pacing.SleepOn(ctx, x.config.Clock, preloadEvery) {
 		before := done
 		done = map[*Replica]sketchEpoch{}
 		for _, r := range *x.replicas.Load() {
 			bounds := r.State.Bounds()
-			epoch := sketchEpoch{bounds.Generation, r.indexing.epoch.Load()}
+			epoch := sketchEpoch{bounds.Generation, r.epoch.Load()}
 			if last, found := before[r]; found && last == epoch {
 				done[r] = epoch
 			} else if r.IsSearchable() && !bounds.MigratingKeys() && r.State.DiskBytes() >= preloadFrom {
 				// A replica that fails has closed or changed. Searches report any lasting error.
-				if r.preloadSketches(ctx) == nil {
+				if x.preloadSketches(ctx, r) == nil {
 					done[r] = epoch
 				}
 			}
@@ -48,21 +48,21 @@ func (x *Indexer) PreloadSketches(ctx context.Context) {
 }
 
 // preloadSketches caches the sketches of all profiles, as far as they fit.
-func (r *Replica) preloadSketches(ctx context.Context) error {
-	for _, profile := range r.Host.Profiles {
+func (x *Indexer) preloadSketches(ctx context.Context, r *Replica) error {
+	for _, profile := range x.config.Profiles {
 		if profile.SketchField == 0 {
 			continue
 		}
-		if err := r.preloadProfile(ctx, profile); err != nil {
+		if err := x.preloadProfile(ctx, r, profile); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (r *Replica) preloadProfile(ctx context.Context, p *index.Profile) (err error) {
-	open := func() (*storage.View, error) { return r.State.View(r.Visible.Load()) }
-	worker := r.Host.Workers.Scheduler.Worker(background.Index)
+func (x *Indexer) preloadProfile(ctx context.Context, r *Replica, p *index.Profile) (err error) {
+	open := func() (*storage.View, error) { return r.State.View(r.Visible()) }
+	worker := x.config.Scheduler.Worker(background.Index)
 	for from := []byte{}; from != nil && err == nil; {
 		if from, err = storage.PreloadSketches(open, p.SketchField, from, candidates.Summariser(p)); err == nil {
 			err = worker.Pace(ctx)

@@ -1,4 +1,4 @@
-package shard
+package indexer
 
 import (
 	"context"
@@ -30,18 +30,18 @@ func (x *Indexer) rebuild(ctx context.Context, r *Replica) (documents int, more 
 	if w == nil {
 		return documents, more, err
 	}
-	if err := x.host.Index.Flush(ctx); err != nil {
-		return documents, false, FromIndex(err)
+	if err := x.config.Engine().Flush(ctx); err != nil {
+		return documents, false, err
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if r.indexing.walk != w || r.indexing.paused {
-		return documents, !r.indexing.paused, nil
+	if r.walk != w || r.paused {
+		return documents, !r.paused, nil
 	}
-	r.indexing.walk = nil
-	r.indexing.walked.Store(0)
-	x.host.Log.Info("rebuilt the search index of a shard", "shard", r.ID, "seconds", x.host.Clock.Base.Now().Sub(w.began).Seconds())
-	return documents, true, errors.Join(r.State.SetQueueBaseName(x.host.Index.Name(), w.generation), x.updateSearchable(r))
+	r.walk = nil
+	r.walked.Store(0)
+	x.config.Log.Info("rebuilt the search index of a shard", "shard", r.ID, "seconds", x.config.Clock.Now().Sub(w.began).Seconds())
+	return documents, true, errors.Join(r.State.SetQueueBaseName(x.config.Engine().Name(), w.generation), x.UpdateSearchable(r))
 }
 
 // walkOn indexes the visible documents of the next few slots, and returns the walk once it is complete. The queue is
@@ -49,8 +49,8 @@ func (x *Indexer) rebuild(ctx context.Context, r *Replica) (documents int, more 
 func (x *Indexer) walkOn(r *Replica) (ended *walk, documents int, more bool, err error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	at, now := r.Visible.Load(), x.host.Clock.Base.Now()
-	if r.indexing.paused || r.indexing.searchable.Load() || at == 0 || at < r.indexing.queuedAfter {
+	at, now := r.Visible(), x.config.Clock.Now()
+	if r.paused || r.searchable.Load() || at == 0 || at < r.queuedAfter {
 		return nil, 0, false, nil
 	}
 	view, err := r.State.View(at)
@@ -64,18 +64,18 @@ func (x *Indexer) walkOn(r *Replica) (ended *walk, documents int, more bool, err
 	if at < b.Since || b.MergeTarget != 0 {
 		return nil, 0, false, nil
 	}
-	if r.indexing.walk == nil || r.indexing.walk.generation != b.Generation {
-		if err := x.host.Index.Wipe(uint16(b.Low), uint16(b.High), index.Position{Shard: uint16(r.ID), Index: at}); err != nil {
-			return nil, 0, false, FromIndex(err)
+	if r.walk == nil || r.walk.generation != b.Generation {
+		if err := x.config.Engine().Wipe(uint16(b.Low), uint16(b.High), index.Position{Shard: uint16(r.ID), Index: at}); err != nil {
+			return nil, 0, false, err
 		}
-		r.indexing.walk, r.indexing.ahead = &walk{b.Generation, b.Low, progress{now, uint64(b.Low)}}, 0
-		r.indexing.followed.Store(at)
+		r.walk, r.ahead = &walk{b.Generation, b.Low, progress{now, uint64(b.Low)}}, 0
+		r.followed.Store(at)
 	}
 	var updates []index.Update
-	for first := r.indexing.walk.next; r.indexing.walk.next <= b.High && len(updates) < indexBatchSize; r.indexing.walk.next++ {
-		some, err := x.Documents(view, r.indexing.walk.next)
+	for first := r.walk.next; r.walk.next <= b.High && len(updates) < indexBatchSize; r.walk.next++ {
+		some, err := x.Documents(view, r.walk.next)
 		if err != nil {
-			r.indexing.walk.next = first
+			r.walk.next = first
 			return nil, 0, false, err
 		}
 		updates = append(updates, some...)
@@ -83,28 +83,28 @@ func (x *Indexer) walkOn(r *Replica) (ended *walk, documents int, more bool, err
 	for i := range updates {
 		updates[i].Rebuilds = true
 	}
-	if err := x.host.Index.Append(updates, index.Position{Shard: uint16(r.ID), Index: r.indexing.followed.Load()}); err != nil {
-		r.indexing.walk = nil
-		return nil, 0, false, FromIndex(err)
+	if err := x.config.Engine().Append(updates, index.Position{Shard: uint16(r.ID), Index: r.followed.Load()}); err != nil {
+		r.walk = nil
+		return nil, 0, false, err
 	}
-	r.indexing.remaining.Store(r.indexing.walk.remaining(now, uint64(r.indexing.walk.next), uint64(b.High)+1))
-	r.indexing.walked.Store(int32(r.indexing.walk.next - b.Low))
-	if r.indexing.walk.next > b.High {
-		ended = r.indexing.walk
+	r.remaining.Store(r.walk.remaining(now, uint64(r.walk.next), uint64(b.High)+1))
+	r.walked.Store(int32(r.walk.next - b.Low))
+	if r.walk.next > b.High {
+		ended = r.walk
 	}
 	return ended, len(updates), true, nil
 }
 
 // Documents returns the documents that the index should contain for a slot.
 func (x *Indexer) Documents(view *storage.View, slot record.Slot) (updates []index.Update, err error) {
-	tables := slices.AppendSeq(slices.Collect(maps.Keys(x.host.Profiles)), maps.Keys(x.host.Workers.Recalled.Documents))
+	tables := slices.AppendSeq(slices.Collect(maps.Keys(x.config.Profiles)), maps.Keys(x.config.Recalled.Documents))
 	slices.Sort(tables)
 	for _, table := range tables {
 		add := func(key record.Key, document index.Document) {
 			u := index.Update{Slot: uint16(slot), ID: candidates.DocumentID(key), Profile: x.Profile(table).Number, Document: document}
 			updates = append(updates, u)
 		}
-		derive := x.host.Workers.Recalled.Documents[table]
+		derive := x.config.Recalled.Documents[table]
 		if derive == nil {
 			for d, err := range view.Documents(table, slot) {
 				if err != nil {
@@ -129,24 +129,27 @@ func (x *Indexer) Documents(view *storage.View, slot record.Slot) (updates []ind
 // Discard removes a replica's documents and pauses its indexing until Resume. Call it before replacing the replica's
 // state.
 func (x *Indexer) Discard(r *Replica) error {
-	if r.settings != nil {
+	if !r.isOpened() {
 		return nil
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	r.indexing.followed.Store(0)
-	r.indexing.walked.Store(0)
+	r.followed.Store(0)
+	r.walked.Store(0)
 	err := x.discard(r.State)
-	r.indexing.paused, r.indexing.walk = err == nil, nil
-	return errors.Join(err, x.updateSearchable(r))
+	r.paused, r.walk = err == nil, nil
+	return errors.Join(err, x.UpdateSearchable(r))
 }
 
 // Resume restarts indexing after Discard, beginning with a rebuild.
 func (x *Indexer) Resume(r *Replica) {
+	if !r.isOpened() {
+		return
+	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	r.indexing.paused, r.indexing.queuedAfter = r.Ctx.Err() != nil, r.State.AppliedIndex()
-	x.wake()
+	r.paused, r.queuedAfter = r.Ctx.Err() != nil, r.State.AppliedIndex()
+	x.Wake()
 }
 
 // Erase durably removes the documents of a shard that is leaving the node.
@@ -154,7 +157,7 @@ func (x *Indexer) Erase(ctx context.Context, state *storage.Shard) error {
 	if err := x.discard(state); err != nil {
 		return err
 	}
-	return FromIndex(x.host.Index.Flush(ctx))
+	return x.config.Engine().Flush(ctx)
 }
 
 // discard durably marks the shard as unindexed before it removes the documents, so that a crash cannot leave a partial
@@ -163,10 +166,10 @@ func (x *Indexer) discard(state *storage.Shard) error {
 	b := state.Bounds()
 	err := state.SetQueueBaseName("", b.Generation)
 	if err == nil && state.AppliedIndex() > 0 {
-		err = x.host.Store.Flush() // state.Flush does nothing if the applied entries are already durable
+		err = x.config.Store().Flush() // state.Flush does nothing if the applied entries are already durable
 	}
 	if err != nil {
 		return err
 	}
-	return FromIndex(x.host.Index.Wipe(uint16(b.Low), uint16(b.High), index.Position{Shard: uint16(state.ID())}))
+	return x.config.Engine().Wipe(uint16(b.Low), uint16(b.High), index.Position{Shard: uint16(state.ID())})
 }
