@@ -134,7 +134,7 @@ func (p *pool) attempt(ctx context.Context, c *call, endpoint string) (_ *Respon
 		retry = req.repeatable()
 	case failure.kind == ErrRateLimited:
 		retry = req.repeatable()
-	case failure.kind == ErrUnauthenticated && c.session != nil && !c.renewed:
+	case failure.rejectsToken() && c.session != nil && !c.renewed:
 		p.transport.discardOldCertificate()
 		c.renewed, retry = true, c.session.discard(c.token)
 	case failure.Code == "RESOURCE_VERSION_MISMATCH":
@@ -195,4 +195,9 @@ func (p *pool) stopReason(ctx context.Context) error {
 		return ErrClosed
 	}
 	return ctx.Err()
+}
+
+// rejectsToken reports whether a new access token may help. A mailbox says so in a header, because its status is 403.
+func (e *Error) rejectsToken() bool {
+	return e.kind == ErrUnauthenticated || e.Response.Header.Get("WWW-Authenticate") == `Bearer error="invalid_token"`
 }

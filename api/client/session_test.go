@@ -189,3 +189,27 @@ func TestRequestOutlivesASignInThatTimesOut(t *testing.T) {
 		i.expectGrants(f, c, "client_credentials")
 	})
 }
+
+func TestMailboxTokenIsRenewedOnlyIfItIsInvalid(t *testing.T) {
+	simulate(t, func(t *testing.T, f *fakeCluster) {
+		newFakeIssuer(t, f)
+		mailbox, issuer := f.connect().OpenMailbox("X26ABC1"), f.handle
+		for challenge, want := range map[string]int{`Bearer error="invalid_token"`: 2, "": 1} {
+			tokens := map[string]bool{}
+			f.change(func() {
+				f.handle = func(w http.ResponseWriter, r *http.Request) {
+					if !strings.HasPrefix(r.URL.Path, "/messageexchange/X26ABC1/") {
+						issuer(w, r)
+						return
+					}
+					tokens[r.Header.Get("Authorization")] = true
+					w.Header().Set("WWW-Authenticate", challenge)
+					w.WriteHeader(http.StatusForbidden)
+				}
+			})
+			if err := mailbox.Acknowledge(t.Context(), "ID"); !errors.Is(err, ErrForbidden) || len(tokens) != want {
+				t.Errorf("with the challenge %q, %d tokens were sent: %v", challenge, len(tokens), err)
+			}
+		}
+	})
+}

@@ -157,7 +157,7 @@ func TestMailboxTokenIsAuditedAndRevoked(t *testing.T) {
 	r.changeApplication(`"scopes":["mailbox:A"]`)
 	token := r.token(t, "app-1")
 	r.expect("a token from before the grant", earlier, "A", 403)
-	r.expect("an unknown token", "abc1", "A", 401)
+	r.expect("an unknown token", "abc1", "A", 403)
 	for mailbox, status := range map[string]int{"A": 200, "B": 403} {
 		e := r.expect("the token", token, mailbox, status)
 		if e.UserName() != "app-1" || e.Role != "mailbox:"+mailbox || e.Status != status || e.Operation != "ListInbox" {

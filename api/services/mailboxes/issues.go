@@ -39,11 +39,6 @@ func Forbidden() *Issue {
 	return &Issue{Status: 403, Event: eventAccess, Text: "Authentication failed"}
 }
 
-// InvalidToken returns the error for an unknown or expired access token, which the client can replace.
-func InvalidToken() *Issue {
-	return &Issue{Status: 401, Event: eventAccess, Text: "Invalid Access Token"}
-}
-
 func notYours(id string) *Issue {
 	return (&Issue{Status: 403, Event: eventReceive, Text: "The message is not for this mailbox"}).of(id)
 }

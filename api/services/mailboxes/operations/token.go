@@ -20,11 +20,11 @@ func hasScheme(header, scheme string) bool {
 func (c *call) admitToken(ctx context.Context, writes bool) error {
 	caller, err := c.Identify(ctx)
 	if service.Is[*access.AuthError](err) {
-		if !hasScheme(c.Request().Header("Authorization"), "Bearer") {
-			return mailboxes.Forbidden()
+		// The status is that of any failed authentication here, so a header tells the client to replace its token.
+		if hasScheme(c.Request().Header("Authorization"), "Bearer") {
+			c.Response().SetHeader("WWW-Authenticate", `Bearer error="invalid_token"`)
 		}
-		c.Response().SetHeader("WWW-Authenticate", `Bearer error="invalid_token"`)
-		return mailboxes.InvalidToken()
+		return mailboxes.Forbidden()
 	}
 	if err != nil {
 		return err
