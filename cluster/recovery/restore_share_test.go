@@ -278,7 +278,10 @@ func TestRestoreOntoNodes(t *testing.T) {
 			slices.Sort(own)
 			slices.Sort(read)
 			stored, err := n.Host().Store.OpenAllShards()
-			if err != nil || len(LocalShards(n)) != 2 || len(stored) != 3 || !slices.Equal(read, own) {
+			// The two nodes of a data centre share the slots equally, and shard 3 has half of them.
+			held := LocalShards(n)
+			hasHalf := slices.Equal(held, []cluster.ShardID{3}) || slices.Equal(held, []cluster.ShardID{1, 2, 5})
+			if err != nil || !hasHalf || len(stored) != len(held)+1 || !slices.Equal(read, own) {
 				t.Errorf("%s holds %v, stores %d shards and has read %v: %v", list[i].ID, LocalShards(n), len(stored), read, err)
 			}
 			if all[i].log.contains("installed a snapshot") {
