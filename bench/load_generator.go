@@ -56,7 +56,7 @@ func (s LoadSettings) minPeople() int {
 		each = SummaryEvery
 	}
 	if s.Mix.has(opUpdate, opRegisterDeath, opCancelDeath, opConfirm, opRefer, opRevoke, opReferrals, opEncounters,
-		opBook, opCancelBooking) {
+		opBook, opCancelBooking, opCollectEvent, opEventDelay) {
 		each = max(each, blockSize*s.Clients)
 	}
 	return each * s.partition().count
@@ -81,6 +81,7 @@ type LoadGenerator struct {
 	prescriptions *prescriptionQueues
 	// spellings is the set of misspelt names that drawUnseenTrace has used.
 	spellings sync.Map
+	claims    eventClaims
 }
 
 type acknowledged struct{ version, at atomic.Int64 }
@@ -189,6 +190,8 @@ type loadClient struct {
 	// versions caches the state of the patients that only this client updates.
 	versions map[int]patientState
 	open     openResources
+	// lastEvent is the newest event that the client has listed while it measures delays.
+	lastEvent string
 
 	// now is the current operation, and counter records its result.
 	now       operation

@@ -103,7 +103,7 @@ const (
 func kindOf(operation string) outcome.Kind {
 	switch operation {
 	case opCreate, opUpdate, opPut, opOrder, opRelease, opNotify, "summary-upload", opVaccinate, opCorrectVaccination, opDeleteVaccination,
-		opRegisterDeath, opCancelDeath, opConfirm, opRefer, opRevoke, opBook, opCancelBooking:
+		opRegisterDeath, opCancelDeath, opConfirm, opRefer, opRevoke, opBook, opCancelBooking, opCollectEvent, opEventDelay:
 		return outcome.KindWrite
 	case "pointer-search", opTrack, opVaccinations, opPracticeIssues, opReferrals, opEncounters, opSlots:
 		return outcome.KindSearch
@@ -175,6 +175,9 @@ func parseMix(list string) (Mix, error) {
 	if len(parts) == 0 {
 		return Mix{}, errors.New("every weight is 0")
 	}
+	if mix.has(opEventDelay) && mix.has(opCollectEvent) {
+		return Mix{}, errCollectsAwaitedEvents
+	}
 	mix.Name = strings.Join(parts, ",")
 	return mix, nil
 }
@@ -200,4 +203,4 @@ func (m Mix) NeedsRecords() bool {
 func (m Mix) NeedsVaccinations() bool { return m.has(opVaccinations) }
 
 // NeedsMailbox reports whether there must be a subscriber with a mailbox.
-func (m Mix) NeedsMailbox() bool { return m.has(opInbox) }
+func (m Mix) NeedsMailbox() bool { return m.has(opInbox, opListMailbox, opCollectEvent, opEventDelay) }

@@ -17,6 +17,7 @@ func TestCustomMix(t *testing.T) {
 		"patient-read=-1":                    "whole number",
 		"patient-read=9223372036854775807":   "whole number",
 		"patient-read=0":                     "every weight",
+		"event-delay=1,event-collect=1":      "cannot be mixed",
 		"reads=1":                            "patient-update",
 		"nothing":                            "patient-update",
 	} {

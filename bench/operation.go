@@ -17,6 +17,7 @@ import (
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/bench/call"
 	"vertebra/bench/prescribing"
+	"vertebra/bench/workloads"
 )
 
 // operation is a request that is ready to send.
@@ -32,6 +33,10 @@ type operation struct {
 	// parts is the batch size. places holds the indexes of the patients read, for the staleness check.
 	parts  int
 	places []int
+	// change is the version of a patient that an update creates.
+	change workloads.Arrival
+	// If set, send stores the operation's latency there, in place of the time that it took.
+	latency *time.Duration
 }
 
 // operationFunc generates an operation for a client.
@@ -43,6 +48,8 @@ func operations() map[string]operationFunc {
 		opRead: (*loadClient).drawRead, opEverything: (*loadClient).drawEverything, opUpdate: (*loadClient).drawUpdate, opPut: (*loadClient).drawPut,
 		opOrder: (*loadClient).drawOrder, opRelease: (*loadClient).drawRelease, opNotify: (*loadClient).drawNotify, opTrack: (*loadClient).drawTrack,
 		opInbox: (*loadClient).drawInbox, opCreate: (*loadClient).drawCreate,
+		opListMailbox: (*loadClient).drawListMailbox, opCollectEvent: (*loadClient).drawCollectEvent,
+		opEventDelay:   (*loadClient).drawEventDelay,
 		"trace-unseen": (*loadClient).drawUnseenTrace, "trace-any-age": Workload{trace: traceAnyAge}.draw,
 	}
 	maps.Copy(all, careOperations())
@@ -169,6 +176,7 @@ func (m *loadClient) drawUpdate(ctx context.Context) (operation, error) {
 		}
 		return verdict{fault: a.fault}
 	}}
+	o.change = workloads.Arrival{Of: number, Nth: int(next.version)}
 	o.onResult = func(right bool, _ []patientResponse) {
 		delete(m.versions, place) // a failed update may have been applied
 		if right {
@@ -366,10 +374,7 @@ func Mailbox() call.Mailbox {
 }
 
 func (m *loadClient) drawInbox(context.Context) (operation, error) {
-	mailbox := Mailbox()
-	if p := m.load.settings.Profile; p != nil {
-		mailbox = p.Mailbox()
-	}
+	mailbox := m.load.mailbox()
 	return operation{parts: 1, check: checkStatus, send: func(ctx context.Context) ([]patientResponse, error) {
 		a, err := m.httpClient().listInbox(ctx, mailbox)
 		return []patientResponse{a}, err
@@ -445,6 +450,9 @@ func (m *loadClient) Record(at time.Time, took time.Duration, err error) {
 		case v.tooMany:
 			m.counter.CountTooManyMatches()
 		}
+	}
+	if m.now.latency != nil {
+		took = *m.now.latency
 	}
 	if wrong == 0 {
 		m.counter.Success(at, took, int64(m.now.parts))

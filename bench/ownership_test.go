@@ -91,6 +91,9 @@ func TestWritesRequireTheMark(t *testing.T) {
 			if kindOf(operation) != outcome.KindWrite || operation == opCreate || operation == opPut { // new patients
 				continue
 			}
+			if operation == opCollectEvent { // it needs an inbox, and changes patients only through opUpdate
+				continue
+			}
 			m := load.clients[0]
 			m.open = openResources{slots: make([]care.Slot, 1)}
 			_, err := draw(m, t.Context())

@@ -75,6 +75,9 @@ func (p *Profile) Register(ctx context.Context, admin Admin) error {
 		}},
 	}
 	for _, app := range applications() {
+		if app.caller == call.Provider {
+			app.scopes = append(app.scopes, access.MailboxScopePrefix+p.Mailbox().ID)
+		}
 		steps = append(steps, adminRequest{http.MethodPost, "applications", access.ClientChange{
 			APIKey: p.APIKey(app.caller), Organisation: &app.organisation, Scopes: &app.scopes, AddKeys: keys,
 		}})
