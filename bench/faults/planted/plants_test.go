@@ -180,7 +180,7 @@ func plants() []plant {
 		},
 		{
 			name:  "bleve skips an entry",
-			edits: []edit{{"cluster/shard/indexer.go", "profile == nil || !b.Owns(", "profile == nil || queued.Index%16 == 0 || !b.Owns("}},
+			edits: []edit{{"cluster/shard/indexer/indexer.go", "profile == nil || !b.Owns(", "profile == nil || queued.Index%16 == 0 || !b.Owns("}},
 			mix:   "none", nodes: 3, during: 10 * time.Second,
 		},
 		{
@@ -396,7 +396,7 @@ func plants() []plant {
 		},
 		{
 			name: "a moved replica does not index its copy", nodes: 4,
-			edits: []edit{{"cluster/shard/indexer_rebuild.go", "\t\tupdates = append(updates, some...)\n", "\t\t_ = some\n"}},
+			edits: []edit{{"cluster/shard/indexer/rebuild.go", "\t\tupdates = append(updates, some...)\n", "\t\t_ = some\n"}},
 		},
 		{
 			name: "a copy of the control group is not read anew", nodes: 4,
