@@ -21,6 +21,8 @@ const (
 	localTrip = 45 * time.Millisecond
 	// maxOverloads is how often a race asks a node that reports an overload. A second call outlasts a short burst.
 	maxOverloads = 2
+	// maxSilence is how long a race waits for the budget. Others could otherwise use it up until this one has failed.
+	maxSilence = 500 * time.Millisecond
 )
 
 // ErrNoReplica means that a node has no replica of the shard, has one that cannot serve yet, or is unreachable.
@@ -32,7 +34,7 @@ var ErrNoReplica = errors.New("cluster: the node cannot serve the shard")
 // Each call runs in a goroutine of its own. The caller's goroutine owns the rest, and repeats these steps:
 //
 //  1. Ask the next candidate for every shard that has only overdue calls, or none. Ask one that has already failed only
-//     after a pause, and if the node's budget allows. Ask one that is overloaded at most twice.
+//     after a pause, and if the node's budget allows or maxSilence has passed. Ask an overloaded one at most twice.
 //  2. Wait until a call ends, or for a pause.
 //  3. If the call has succeeded, cancel those that share a shard with it, because a result cannot be divided.
 //
@@ -57,6 +59,8 @@ type race[T any] struct {
 	won     []*call[T]
 	ended   chan *call[T]
 	timeout time.Duration
+	// lastCall is the start of the newest call.
+	lastCall time.Time
 	// passedOver lists the candidates that were doubtful or overtaken.
 	passedOver []detour.Candidate
 	// overloaded lists the calls that an overloaded node has rejected.
@@ -200,8 +204,9 @@ func (rc *race[T]) askNext(ctx context.Context, now time.Time, paused bool) {
 		if len(parts) == 0 {
 			return
 		}
+		starved := now.Sub(rc.lastCall) >= maxSilence
 		for _, p := range parts {
-			if p.Failures > 0 && !rc.host.chooser.Repeats(now) {
+			if p.Failures > 0 && !starved && !rc.host.chooser.Repeats(now) {
 				paused = false // the next pause tries again
 				continue
 			}
@@ -284,7 +289,7 @@ func (rc *race[T]) start(ctx context.Context, p detour.Part, now time.Time) {
 		rc.timeout = ConfirmTimeout
 	}
 	ctx, c.cancel = context.WithCancel(ctx)
-	rc.running = append(rc.running, c)
+	rc.running, rc.lastCall = append(rc.running, c), now
 	go func() {
 		defer func() {
 			c.panicked = recover()

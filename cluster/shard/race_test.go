@@ -233,9 +233,26 @@ func TestRepeatedCallsShareABudget(t *testing.T) {
 			})
 		}
 		reading.Wait()
-		if repeats := calls.Load() - 3*reads; repeats > 3000 {
+		if repeats := calls.Load() - 3*reads; repeats > 3000+reads*int64(outage/maxSilence) {
 			t.Errorf("%d calls were repeated", repeats)
 		}
+	})
+}
+
+// A read is repeated although other reads take the whole budget.
+func TestTheBudgetStarvesNoRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, began := new(scatteredEnv).newTable(1).ShardByID(1), time.Now()
+		for s.Host.chooser.Repeats(began.Add(time.Minute)) { // the budget is then spent for a minute
+		}
+		rc := race[int]{remote: func(context.Context, string, []*Shard) (int, error) {
+			if time.Since(began) < 2*time.Second {
+				return 0, ErrNoReplica
+			}
+			return 0, nil
+		}}
+		_, _, err := rc.one(t.Context(), s)
+		check(t, err)
 	})
 }
 
