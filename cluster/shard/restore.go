@@ -87,8 +87,9 @@ func (r *Replica) pull(atLeast uint64) (*storage.Importer, storage.Manifest, err
 }
 
 // SnapshotSources chooses the replica from which to pull a snapshot, nearest first. After a disconnection it retries
-// the same source, which still has the missing parts, unless a second connection fails without progress. Unless a
-// neighbour has the shard, it avoids a source from which the node is pulling another, so that a repair uses all of them.
+// the same source, which still has the missing parts, unless a second connection fails without progress. Among
+// neighbours, or else among the others, it avoids a source from which the node is pulling another shard, so that a
+// repair uses all of them.
 type SnapshotSources struct {
 	Replica *Replica
 	asked   string         // the last server dialled
@@ -182,16 +183,19 @@ func (s *SnapshotSources) Servers() (servers []string) {
 		return s.failed[server]
 	}
 	// A pull that has begun stays with its source, which has its snapshot open.
-	shared := func(server string) int {
-		if server == s.asked {
-			return -1
-		}
-		if s.isNeighbour(server) {
+	distance := func(server string) int {
+		switch {
+		case server == s.asked:
 			return 0
+		case s.isNeighbour(server):
+			return 1
 		}
-		return s.Replica.Host.pulls.count(server)
+		return 2
 	}
-	slices.SortStableFunc(servers, func(a, b string) int { return cmp.Or(worse(a)-worse(b), shared(a)-shared(b)) })
+	shared := s.Replica.Host.pulls.count
+	slices.SortStableFunc(servers, func(a, b string) int {
+		return cmp.Or(worse(a)-worse(b), distance(a)-distance(b), shared(a)-shared(b))
+	})
 	return servers
 }
 
