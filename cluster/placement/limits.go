@@ -5,6 +5,7 @@ package placement
 //   - Each data centre has its own limit, because its copies use its own disks and links.
 //   - A node receives one shard at a time. For a repair, it receives one from each source.
 //   - Only other repairs count against a repair, because a balancing move may take hours.
+//   - A change of the control group never waits. It is quick, and the pending moves to a new node depend on it.
 type moveLimits struct {
 	draft        *draft
 	all, repairs moveCounts
@@ -53,7 +54,11 @@ func (l *moveLimits) count(c change) {
 func (l *moveLimits) admit(c change) bool {
 	d, centre := l.draft, l.centre(c)
 	s, _ := d.shard(c.shard) // a change always names a known shard
-	copies := c.add != (Server{}) && !s.Everywhere
+	if s.Everywhere {
+		l.count(c)
+		return true
+	}
+	copies := c.add != (Server{})
 	pending, perCentre, perNode := l.all, d.settings.Moves, d.settings.MovesPerNode
 	if d.repairs(c) {
 		pending = l.repairs

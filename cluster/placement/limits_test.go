@@ -69,3 +69,21 @@ func TestMovingADataCentreLeavesTheOthersAlone(t *testing.T) {
 		}
 	}
 }
+
+// Repairs may choose a new node while the control group is busy with its own. They then wait until that node follows the
+// control group, so they must not keep it from doing so.
+func TestRepairsDoNotDelayTheControlGroup(t *testing.T) {
+	w := newWorld(t, newNodes("dc0", "dc1", "dc2"), newShards(4), Settings{Moves: 1})
+	added := newNodes("dc0")[0]
+	added.ID = "n04"
+	w.nodes = append(slices.Clone(w.nodes), added)
+	w.set("n01", func(n *Node) { n.State = Removed })
+	for _, s := range w.placement.Shards[1:3] {
+		repair := Move{ID: w.placement.NextMove, Shard: s.ID, Add: added.Server(), As: Voter, Remove: w.nodes[0].Server()}
+		w.placement.Moves = append(w.placement.Moves, repair)
+		w.placement.NextMove++
+	}
+	w.settle()
+	w.sound()
+	w.checkDrained()
+}
