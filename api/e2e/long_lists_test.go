@@ -101,7 +101,6 @@ func TestLongListsAreTallied(t *testing.T) {
 				t.Errorf("%s, deaths: got %s, want %s", when, got, want)
 			}
 		}
-		clustertest.Quiet(t, c.nodes...)
 		compare("at first")
 		for _, l := range []longList{lists[0], lists[2], lists[4], lists[5], deaths} {
 			s.checked.Store(0)
