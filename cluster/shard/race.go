@@ -353,12 +353,28 @@ func (rc *race[T]) settle(c *call[T]) error {
 		}
 		rival.cancelled = true
 		rival.cancel()
-		if k < place && !rival.IsDoubtful() {
-			rc.host.chooser.NoteLoss(rc.work, rival.Server, rival.paid, now)
-			rc.passOver(rival.Candidate)
+		if k >= place || rival.IsDoubtful() {
+			continue
 		}
+		if rival.paid {
+			rc.host.chooser.Refund(rc.work)
+		}
+		if !rc.awaitsWrite(rival) {
+			rc.host.chooser.NoteLoss(rival.Server, now)
+		}
+		rc.passOver(rival.Candidate)
 	}
 	return nil
+}
+
+// awaitsWrite reports whether a call is a view of a local leaseholder, which can only be waiting for a write in flight.
+// That says nothing about this node, and avoiding it would send the reads of other records to another data centre.
+func (rc *race[T]) awaitsWrite(c *call[T]) bool {
+	if c.Server != rc.host.Server || rc.lengthy {
+		return false
+	}
+	r := rc.shards[c.Shards[0]].Serving()
+	return r != nil && r.Lease.IsValid()
 }
 
 // isFinal reports whether a call's error ends its race. repeated means that the other replicas have been asked too.

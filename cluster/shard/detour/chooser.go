@@ -38,7 +38,7 @@ type kind struct {
 // kind returns the state of a kind of work. The caller must hold c.mu.
 func (c *Chooser) kind(work string) *kind {
 	if c.kinds == nil {
-		c.kinds, c.losses = map[string]*kind{}, map[string]loss{}
+		c.kinds = map[string]*kind{}
 	}
 	if c.kinds[work] == nil {
 		c.kinds[work] = new(kind)
@@ -61,7 +61,7 @@ func (c *Chooser) Avoids(now time.Time) (servers []string) {
 }
 
 // Duplicates reports whether a read should also ask the next candidate, having waited for one since a time. If paid is
-// set, that has used the budget, which [Chooser.NoteLoss] refunds.
+// set, that has used the budget, which [Chooser.Refund] returns.
 func (c *Chooser) Duplicates(work string, asked Candidate, since, now time.Time) (duplicates, paid bool) {
 	if asked.IsDoubtful() {
 		return true, false
@@ -109,13 +109,20 @@ func (c *Chooser) NoteWin(work string, winner Candidate, took time.Duration) {
 	k.usual += (sample - k.usual) / 16
 }
 
-// NoteLoss records that a duplicate has overtaken a node. paid is the result of [Chooser.Duplicates].
-func (c *Chooser) NoteLoss(work, server string, paid bool, now time.Time) {
+// Refund returns the cost of a duplicate that has won, and for which [Chooser.Duplicates] reported a payment.
+func (c *Chooser) Refund(work string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	k := c.kind(work)
-	if paid {
-		k.debt = max(k.debt-duplicateCost, 0)
+	k.debt = max(k.debt-duplicateCost, 0)
+}
+
+// NoteLoss records that a duplicate has overtaken a node.
+func (c *Chooser) NoteLoss(server string, now time.Time) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.losses == nil {
+		c.losses = map[string]loss{}
 	}
 	c.losses[server] = loss{at: now, probed: c.losses[server].probed}
 }

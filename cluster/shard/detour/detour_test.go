@@ -44,8 +44,11 @@ func TestOnlyLosingDuplicatesUseTheBudget(t *testing.T) {
 			if duplicates {
 				count++
 			}
+			if wins && paid {
+				c.Refund("view")
+			}
 			if wins {
-				c.NoteLoss("view", "a", paid, now)
+				c.NoteLoss("a", now)
 			}
 			c.NoteWin("view", first, 0)
 		}
@@ -73,7 +76,7 @@ func TestDelayAllowsForDistanceAndWork(t *testing.T) {
 func TestLoserIsProbedUntilItWins(t *testing.T) {
 	var c Chooser
 	loser, now := Candidate{Server: "a"}, time.Now()
-	c.NoteLoss("view", "a", false, now)
+	c.NoteLoss("a", now)
 	if duplicates, paid := c.Duplicates("search", loser, now, now); !duplicates || paid {
 		t.Error("a read waits for the loser alone, or pays for its duplicate")
 	}
