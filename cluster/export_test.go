@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"math"
 	"sync"
 	"time"
 
@@ -54,6 +55,9 @@ var (
 func IsSlow(n *Node) bool       { return n.watchdog.isSlow() }
 func IsReadOnly(n *Node) bool   { return n.disk.readOnly.Load() }
 func IsOutOfSpace(n *Node) bool { return n.disk.outOfSpace.Load() }
+
+// Saturate makes a node report saturated cores from now on.
+func Saturate(n *Node) { n.disk.contention.saturatedFor.Store(math.MaxInt32) }
 
 // Quarantine quarantines a node for an hour, as if its disk had been slow.
 func Quarantine(n *Node) {

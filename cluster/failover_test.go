@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -260,6 +261,7 @@ func TestElectionsNeedEvidence(t *testing.T) {
 			return f.Isolate(0)
 		}},
 		"the leader is busy": {interrupt: func(f *failingCentre, _ *PausableClock) func() {
+			cluster.Saturate(f.nodes[0]) // otherwise the varying round trips mean a sick link, which gets less patience
 			for i := 1; i < 3; i++ {
 				defer f.Host(0).To(f.Host(i)).Degrade(simnet.Conditions{Jitter: 150 * time.Millisecond})()
 			}
@@ -290,6 +292,40 @@ func TestElectionsNeedEvidence(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A node without a replica can learn of a new leader from a redirect, before it has noticed the silence of the former one.
+func TestAWriteDoesNotWaitAtAFormerLeader(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
+		f := startFailingCentre(t, 6, 0)
+		former := slices.IndexFunc(f.nodes, func(n *cluster.Node) bool { return n.Config().NodeID == f.voterInCentre(1) })
+		var client, voter *cluster.Node
+		for i, n := range f.nodes {
+			if i%3 == 0 {
+				continue
+			}
+			if n.Table().ShardByID(1).Local() == nil {
+				client = n
+			} else {
+				voter = n
+			}
+		}
+		f.centre = 1 // the loss of its other leaderships would reveal the silence
+		pinLeader(t, f.nodes, 0, f.voterInCentre(0))
+		pinLeader(t, f.nodes, 2, f.voterInCentre(2))
+		for id := range cluster.ShardID(3) {
+			NoError(t, f.write(t.Context(), client, id, "second"))
+		}
+		Pause(t, 15*time.Second)
+
+		t.Cleanup(f.Isolate(former))
+		began := time.Now()
+		time.AfterFunc(shard.Tick, func() { client.Table().ShardByID(1).SetLeaderHint(voter.Host().Server) })
+		NoError(t, f.write(t.Context(), client, 1, "third"))
+		if took := time.Since(began); took > 1400*time.Millisecond {
+			t.Errorf("the write took %v", took)
+		}
+	})
 }
 
 // A node that is cut off serves reads until its lease ends. A new leader learns of that lease from another voter, and

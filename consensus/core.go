@@ -83,6 +83,9 @@ func (c *core) notLeaderErr() error {
 // IsLeader reports whether this node believes that it is the leader. The result may be stale.
 func (c *core) IsLeader() bool { return c.raft.State() == raft.Leader }
 
+// IsFollower reports whether this node neither leads nor stands in an election. The result may be stale.
+func (c *core) IsFollower() bool { return c.raft.State() == raft.Follower }
+
 // Leader returns the last known leader, or empty strings if there is none. The result may be stale.
 func (c *core) Leader() (id, address string) {
 	a, i := c.raft.LeaderWithID()

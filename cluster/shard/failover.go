@@ -4,11 +4,8 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"strconv"
 	"sync/atomic"
 	"time"
-
-	"github.com/cespare/xxhash/v2"
 
 	"vertebra/cluster/shard/reach"
 	"vertebra/consensus/pacing"
@@ -20,6 +17,8 @@ const (
 	// incidentTime is how long after its limit a silent leader is followed closely. By then raft's timer has fired, and
 	// the transport has closed the connection.
 	incidentTime = 2 * time.Second
+	// deposedTime is how long a request may still be waiting at a former leader. It is a request's default timeout.
+	deposedTime = 10 * time.Second
 	// maxWakeDelay is how late a check may start before this node counts as paused or starved.
 	maxWakeDelay = 50 * time.Millisecond
 )
@@ -32,6 +31,8 @@ const (
 //  3. At the limit, the voter with the best log starts an election if a majority agrees.
 //  4. Every node abandons its calls to the silent node. A node without a replica finds the new leader in the reports.
 //  5. If a voter still hears the leader, only the link has failed, and calls go through that voter.
+//  6. A former leader that is silent or erratic may still hold calls, however this node learnt of its successor. They are
+//     abandoned too.
 //
 // Raft tolerates any election, so no step affects correctness. If one fails, raft's timer elects a leader.
 type failover struct {
@@ -49,6 +50,8 @@ type failover struct {
 type verdict struct {
 	// replaced lists the silent servers that have just lost a leadership.
 	replaced []string
+	// deposed lists the silent or erratic servers that have lost a leadership within deposedTime.
+	deposed []string
 	// urgent means that an incident has just begun.
 	urgent bool
 }
@@ -113,12 +116,20 @@ func (f *failover) isReplaced(server string) bool {
 	return slices.Contains(f.verdict().replaced, server)
 }
 
+// isDeposed reports whether a call to a server should not wait for it, if the call's shard has another leader. It takes
+// no lock.
+func (f *failover) isDeposed(server string) bool {
+	return f.isReplaced(server) || slices.Contains(f.verdict().deposed, server)
+}
+
 // leaderWatch is the state of [Table.WatchLeaders].
 type leaderWatch struct {
 	*failover
 	incidents map[string]*incident
 	// late caches each server's result of unresponsive during one check.
 	late map[string]time.Duration
+	// succeeded holds the uptime at which each server was last seen to lose a leadership.
+	succeeded map[string]time.Duration
 }
 
 // incident is the silence of one leader.
@@ -126,15 +137,22 @@ type incident struct {
 	// terms holds the shards that it led, each with the local replica's term, or 0 if there is no replica.
 	terms map[*Shard]uint64
 	// stood holds the term in which this node last started an election for a shard.
-	stood    map[*Shard]uint64
+	stood map[*Shard]uint64
+	// logs holds the end of each local replica's log.
+	logs     map[*Shard]logEnd
 	replaced bool
+	// mayElect means that this check has met another voter that finds the leader erratic too.
+	mayElect bool
 	// leads means that this check has met a shard that it still leads.
 	leads bool
 }
 
 // WatchLeaders replaces the leaders that fall silent, and moves waiting requests to their successors, until ctx is done.
 func (t *Table) WatchLeaders(ctx context.Context) {
-	w := leaderWatch{&t.Host.failover, map[string]*incident{}, map[string]time.Duration{}}
+	w := leaderWatch{
+		failover: &t.Host.failover, incidents: map[string]*incident{},
+		late: map[string]time.Duration{}, succeeded: map[string]time.Duration{},
+	}
 	clock := t.Host.Clock.Base
 	for {
 		if now := w.uptime(); w.isLate(now) {
@@ -158,6 +176,7 @@ func (w *leaderWatch) check(ctx context.Context, shards []*Shard) (soonest time.
 	soonest = Tick
 	for _, s := range shards {
 		leader := s.Leader()
+		w.noteLeader(s, leader)
 		if leader == "" || leader == w.host.Server {
 			continue
 		}
@@ -172,7 +191,9 @@ func (w *leaderWatch) check(ctx context.Context, shards []*Shard) (soonest time.
 		default:
 			soonest = min(soonest, -reach.DoubtLead-late)
 		}
-		if late >= 0 {
+		// Without a replica, only the reports reveal that an erratic leader has been replaced.
+		unaware := s.openReplica() == nil && w.isErratic(leader)
+		if late >= 0 || unaware {
 			w.findLeader(s, leader)
 		}
 	}
@@ -180,6 +201,28 @@ func (w *leaderWatch) check(ctx context.Context, shards []*Shard) (soonest time.
 		return incidentPoll
 	}
 	return soonest
+}
+
+// noteLeader records a shard's leader, and when the previous one was succeeded.
+func (w *leaderWatch) noteLeader(s *Shard, leader string) {
+	former := s.watchedLeader
+	s.watchedLeader = leader
+	if former != leader && former != "" && former != w.host.Server {
+		w.succeeded[former] = w.uptime()
+	}
+}
+
+// deposed returns the former leaders that are silent or erratic, in order.
+func (w *leaderWatch) deposed() (servers []string) {
+	for server, at := range w.succeeded {
+		if w.uptime()-at > deposedTime {
+			delete(w.succeeded, server)
+		} else if w.lateness(server) >= 0 || w.isErratic(server) {
+			servers = append(servers, server)
+		}
+	}
+	slices.Sort(servers)
+	return servers
 }
 
 // lateness returns a server's result of unresponsive, which does not change during a check.
@@ -198,54 +241,13 @@ func (w *leaderWatch) lateness(server string) time.Duration {
 func (w *leaderWatch) follow(leader string, s *Shard, term uint64) *incident {
 	in := w.incidents[leader]
 	if in == nil {
-		in = &incident{terms: map[*Shard]uint64{}, stood: map[*Shard]uint64{}}
+		in = &incident{terms: map[*Shard]uint64{}, stood: map[*Shard]uint64{}, logs: map[*Shard]logEnd{}}
 		w.incidents[leader] = in
 	}
 	if _, listed := in.terms[s]; !listed {
 		in.terms[s] = term
 	}
 	return in
-}
-
-// elect starts an election if the voters' reports make this replica the successor of its leader.
-func (w *leaderWatch) elect(ctx context.Context, r *Replica, leader string) {
-	own := r.electionReport()
-	in := w.follow(leader, r.Shard, own.Term)
-	voters := w.survey.add(r.Shard, leader)
-	if own.Leader != leader || in.stood[r.Shard] == own.Term || !slices.Contains(voters, r.Server) {
-		return
-	}
-	b := reach.Ballot{Own: own.voter(true, rankOf(r.Server, r.ID)), Voters: len(voters), Late: w.overdue(leader)}
-	if w.isErratic(leader) {
-		b.Late = max(b.Late, 0)
-	}
-	for _, voter := range voters {
-		if voter == r.Server || voter == leader {
-			continue
-		}
-		if report := w.survey.recent(voter); report != nil && report.Shards[r.ID].Term != 0 {
-			// If that voter has been silent too, the fault is this node's or the whole network's.
-			contact := report.Servers[leader]
-			agrees := contact.Erratic && w.history.IsSteady(w.uptime(), voter)
-			doubts := contact.Doubts || agrees
-			b.Others = append(b.Others, report.Shards[r.ID].voter(doubts, rankOf(voter, r.ID)))
-		} else if !w.doubts(voter) {
-			b.Awaited++
-		}
-	}
-	if !b.ShouldStand() {
-		return
-	}
-	in.stood[r.Shard] = own.Term // a second trigger could depose the winner of the first
-	if r.Group().Membership.TriggerElection(ctx, r.Server) == nil {
-		w.host.Counts.failovers.Inc()
-		w.host.Log.Warn("starting an election because the leader is silent", "shard", r.ID, "leader", leader)
-	}
-}
-
-// rankOf orders a shard's voters. The order differs between shards, which spreads the new leaders.
-func rankOf(server string, id ShardID) uint64 {
-	return xxhash.Sum64String(server + strconv.Itoa(int(id)))
 }
 
 // findLeader learns from the voters' reports who leads a shard whose leader is silent.
@@ -272,13 +274,16 @@ func (w *leaderWatch) findLeader(s *Shard, leader string) {
 // publish updates the routes, and ends the incidents that are over. It abandons the calls to each silent server that has
 // a relay or has lost a leadership. It does not act on this node's doubt alone, because the server may only be busy.
 func (w *leaderWatch) publish() *verdict {
-	v := new(verdict)
+	v := &verdict{deposed: w.deposed()}
 	routes := w.routes.Update(w.uptime(), w.host.Peers.Others(), w.lateness)
 	for server, in := range w.incidents {
 		late := w.lateness(server)
 		recent := late <= incidentTime
 		if late < -reach.DoubtLead && w.isErratic(server) {
-			continue // the incident lasts, but there is nothing to hurry or abandon while the server is heard
+			// The incident lasts, but there is nothing to abandon while the server is heard.
+			v.urgent = v.urgent || in.mayElect
+			in.mayElect = false
+			continue
 		}
 		if late < -reach.DoubtLead || !recent && !in.leads {
 			delete(w.incidents, server)
@@ -292,11 +297,11 @@ func (w *leaderWatch) publish() *verdict {
 		if in.replaced && recent && (!in.leads || routes[server].Via == "") {
 			v.replaced = append(v.replaced, server)
 		}
-		in.leads = false
+		in.leads, in.mayElect = false, false
 		v.urgent = v.urgent || recent
 	}
 	w.latest.Store(v)
-	for _, server := range v.replaced {
+	for _, server := range slices.Concat(v.replaced, v.deposed) {
 		w.host.Peers.Abandon(server)
 	}
 	for _, server := range slices.Sorted(maps.Keys(routes)) {

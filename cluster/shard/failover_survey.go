@@ -29,8 +29,8 @@ type silenceRequest struct {
 type silenceReport struct {
 	Shards  map[ShardID]replicaReport `json:"shards"`
 	Servers map[string]contactReport  `json:"servers"`
-	// received is when the report arrived, on the requester's clock.
-	received time.Time
+	// asked and received are when the report was requested and when it arrived, on the requester's clock.
+	asked, received time.Time
 }
 
 // replicaReport is a replica's part in an election.
@@ -74,18 +74,22 @@ func (t *Table) HandleSilence(body []byte) ([]byte, error) {
 	})
 }
 
-// electionReport returns the replica's part in an election. A triggered election skips the pre-vote, in which
-// voters check the candidate for divergence, so a replica may stand only if its log has been compared with its current
-// leader's.
+// electionReport returns the replica's part in an election.
 func (r *Replica) electionReport() replicaReport {
 	g := r.Group()
 	report := replicaReport{Term: g.Term(), Last: g.LastIndex()}
 	report.Leader, _ = g.Leader()
-	met := r.asFollower.met.Load()
-	compared := met != nil && *met == leaderTerm{report.Leader, report.Term}
-	unfit := r.IsStuck() || !r.CaughtUp() || r.Host.Disk.IsReadOnly() || r.Host.ReadLeases.IsRetiring()
-	report.MayStand = compared && !unfit
+	report.MayStand = r.mayStandAfter(leaderTerm{report.Leader, report.Term})
 	return report
+}
+
+// mayStandAfter reports whether the replica may succeed a leader. A triggered election skips the pre-vote, in which
+// voters check the candidate for divergence, so its log must have been compared with that leader's.
+func (r *Replica) mayStandAfter(leader leaderTerm) bool {
+	met := r.asFollower.met.Load()
+	compared := met != nil && *met == leader
+	unfit := r.IsStuck() || !r.CaughtUp() || r.Host.Disk.IsReadOnly() || r.Host.ReadLeases.IsRetiring()
+	return compared && !unfit
 }
 
 // survey polls the voters of the shards that have a silent member. Each node gets one request at a time, for all its
@@ -199,7 +203,7 @@ func (v *survey) fetch(server string, req silenceRequest) {
 
 // ask returns a node's report, and records which of the servers it hears.
 func (v *survey) ask(ctx context.Context, witness string, req silenceRequest) (*silenceReport, error) {
-	report := new(silenceReport)
+	report := &silenceReport{asked: v.host.Clock.Base.Now()}
 	if err := v.host.CallJSON(ctx, witness, CallSilence, req, report); err != nil {
 		return nil, err
 	}

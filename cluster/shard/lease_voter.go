@@ -86,6 +86,10 @@ func (t *Table) HandlePromise(from raft.ServerID, body []byte) ([]byte, error) {
 		if !t.Host.ReadLeases.Honoured() || roundTrip > leasepolicy.MaxRoundTrip {
 			return floors, nil
 		}
+		// Its successor's first write would otherwise wait for an objection, and then for the promises made meanwhile.
+		if t.Host.failover.isDeposed(string(from)) {
+			return floors, nil
+		}
 		for i, id := range ids {
 			r := t.ShardByID(id).openReplica()
 			if r == nil || !hasMetLeader(r) {

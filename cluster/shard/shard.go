@@ -24,6 +24,8 @@ type Shard struct {
 	remote atomic.Pointer[replicaList]
 	// probe is set while the node checks whether the shard has a leader.
 	probe atomic.Pointer[leaderProbe]
+	// watchedLeader is the leader at the last check of [Table.WatchLeaders], whose goroutine owns it.
+	watchedLeader string
 	// unarchived, if set, is the part of the local log that backups still need.
 	unarchived atomic.Pointer[LogClaim]
 }
@@ -81,7 +83,7 @@ func (s *Shard) leaderChanged(leader string) bool {
 	r := s.openReplica()
 	if r == nil {
 		hint := s.leaderHint.Load()
-		return hint != nil && *hint != leader && s.Host.failover.isReplaced(leader)
+		return hint != nil && *hint != leader && s.Host.failover.isDeposed(leader)
 	}
 	known, _ := r.Group().Leader()
 	return known != "" && known != leader

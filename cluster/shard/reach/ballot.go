@@ -48,3 +48,23 @@ func (b Ballot) ShouldStand() bool {
 	}
 	return votes > b.Voters/2
 }
+
+// ShouldTakeOver reports whether the voter should start a second election, because its log has overtaken that of the
+// first candidate. Own and Others are in the term of the first election, and Doubts means that a voter knows no leader.
+// The candidate cannot win this voter's vote, and its own election lasts until raft's timer fires.
+func (b Ballot) ShouldTakeOver() bool {
+	if !b.Own.MayStand {
+		return false
+	}
+	votes := 1
+	for _, v := range b.Others {
+		switch {
+		case v.Term < b.Own.Term:
+		case v.Term > b.Own.Term, !v.Doubts, v.Last >= b.Own.Last:
+			return false
+		default:
+			votes++
+		}
+	}
+	return votes > b.Voters/2
+}

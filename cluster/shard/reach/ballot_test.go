@@ -46,3 +46,27 @@ func TestShouldStand(t *testing.T) {
 		}
 	}
 }
+
+func TestShouldTakeOver(t *testing.T) {
+	own, candidate := Voter{Term: 6, Last: 10, MayStand: true}, Voter{Term: 6, Last: 9, Doubts: true}
+	for name, test := range map[string]struct {
+		own    Voter
+		others []Voter
+		voters int
+		want   bool
+	}{
+		"the candidate is behind":   {own, []Voter{candidate}, 3, true},
+		"the candidate can win":     {own, []Voter{{Term: 6, Last: 10, Doubts: true}}, 3, false},
+		"the candidate has won":     {own, []Voter{{Term: 6, Last: 9}}, 3, false},
+		"a report from before":      {own, []Voter{{Term: 5, Last: 9, Doubts: true}}, 3, false},
+		"a later election":          {own, []Voter{{Term: 7, Last: 9, Doubts: true}}, 3, false},
+		"unfit":                     {Voter{Term: 6, Last: 10}, []Voter{candidate}, 3, false},
+		"two of five":               {own, []Voter{candidate}, 5, false},
+		"three of five":             {own, []Voter{candidate, candidate}, 5, true},
+		"another would do the same": {own, []Voter{candidate, candidate, {Term: 6, Last: 10, Doubts: true}}, 5, false},
+	} {
+		if got := (Ballot{Own: test.own, Others: test.others, Voters: test.voters}).ShouldTakeOver(); got != test.want {
+			t.Errorf("%s: got %v", name, got)
+		}
+	}
+}

@@ -12,6 +12,8 @@
 //     That limit does grow for busy nodes, because a needless election costs more than a needless relay.
 //  5. A leader stays overdue for some seconds after a silence ([History]), among voters that hear each other well. Under
 //     heavy loss its silences towards two voters seldom coincide, although it can hardly commit.
+//  6. Such a leader can still deliver entries during the election. A voter that has overtaken the candidate then stands
+//     at once ([Ballot.ShouldTakeOver]).
 //
 // Raft tolerates any election, and a relayed call is the same call, so no decision here affects correctness.
 package reach
