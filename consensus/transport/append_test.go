@@ -212,6 +212,34 @@ func TestAGroupThatOpensLateGetsTheLogAtOnce(t *testing.T) {
 	})
 }
 
+// Raft's first append to an absent follower ends at the index that the log had when it began. The later entries must not
+// follow at one batch for each commit timeout.
+func TestAFollowerOfAnIdleLeaderCatchesUpQuickly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, "a", "b", "c")
+		defer c.close()
+		c.tune = func(config *raft.Config) { config.CommitTimeout = 500 * time.Millisecond } // as on a node
+		for _, name := range c.names {
+			c.open(name)
+		}
+		for _, name := range c.names[:2] {
+			c.join(c.members[name], 1, c.servers())
+		}
+		leader := c.leader(1, "a", "b")
+		const missed = 2000
+		<-time.After(time.Second)
+		for range missed {
+			c.write(leader, 1, "while c is away")
+		}
+		c.join(c.members["c"], 1, c.servers())
+		start := time.Now()
+		await(t, "the log", func() bool { return c.members["c"].books[1].size() >= missed })
+		if took := time.Since(start); took > 4*time.Second {
+			t.Errorf("it has the log after %v", took)
+		}
+	})
+}
+
 // hangingStable blocks writes while the disk semaphore is held.
 type hangingStable struct {
 	raft.StableStore

@@ -2,11 +2,23 @@ package transport
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
+
+// In a pipeline, raft sends one batch of entries for each new write or commit timeout, however far behind the follower
+// is. Outside it, raft sends one for each round trip. A pipeline therefore ends if its follower lacks more than
+// catchUpEntries committed entries, and it has been idle for catchUpIdle.
+const (
+	catchUpEntries = 128
+	catchUpIdle    = 100 * time.Millisecond
+)
+
+var errFollowerBehind = errors.New("transport: the follower catches up faster without a pipeline")
 
 // pipeline implements raft.AppendPipeline for one peer. Futures are delivered in order.
 type pipeline struct {
@@ -20,6 +32,8 @@ type pipeline struct {
 	ready    chan raft.AppendFuture
 	closed   chan struct{}
 	ending   sync.Once
+	// lastAppend is owned by raft's goroutine for the peer.
+	lastAppend time.Time
 }
 
 // AppendEntriesPipeline implements raft.Transport.
@@ -29,7 +43,7 @@ func (g *Group) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddres
 		return nil, err
 	}
 	p := &pipeline{
-		group: g, id: id, target: target, window: newWindow(g.node.config.Limits),
+		group: g, id: id, target: target, window: newWindow(g.node.config.Limits), lastAppend: time.Now(),
 		pending: make(chan *appendFuture, g.node.config.Limits.WindowFrames),
 		ready:   make(chan raft.AppendFuture),
 		closed:  make(chan struct{}),
@@ -48,6 +62,9 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 	case <-p.closed:
 		return nil, raft.ErrPipelineShutdown
 	default:
+	}
+	if p.isCrawling(args) {
+		return nil, errFollowerBehind
 	}
 	s := p.session.Load()
 	select {
@@ -77,6 +94,15 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 		return nil, err
 	}
 	return a, nil
+}
+
+// isCrawling notes the time of an append, and reports whether the pipeline should end so that its follower can catch up.
+func (p *pipeline) isCrawling(args *raft.AppendEntriesRequest) bool {
+	now := time.Now()
+	idle := now.Sub(p.lastAppend) >= catchUpIdle && p.inFlight.Load() == 0
+	p.lastAppend = now
+	through := args.PrevLogEntry + uint64(len(args.Entries))
+	return idle && args.LeaderCommitIndex > through+catchUpEntries
 }
 
 // Consumer implements raft.AppendPipeline.
