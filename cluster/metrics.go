@@ -27,6 +27,7 @@ type nodeMetrics struct {
 	cacheMisses      *prometheus.Desc
 	peersRejected    *prometheus.Desc
 	peersRefused     *prometheus.Desc
+	peersReceived    *prometheus.Desc
 	indexQueue       *prometheus.Desc
 	indexLag         *prometheus.Desc
 	indexDocuments   *prometheus.Desc
@@ -81,6 +82,7 @@ func newNodeMetrics(table *shard.Table, sources metricSources) *nodeMetrics {
 		cacheMisses:    desc("vertebra_storage_cache_misses_total", "Misses by cache.", "cache"),
 		peersRefused:   desc("vertebra_transport_refused_connections", "Deprecated: use vertebra_transport_rejected_connections_total.", "reason"),
 		peersRejected:  desc("vertebra_transport_rejected_connections_total", "Peer connections that were rejected or closed, by reason: a failed handshake, an unexpected node, or a certificate that is no longer trusted.", "reason"),
+		peersReceived:  desc("vertebra_transport_received_bytes_total", "Bytes received from other nodes, by kind: messages, which include the raft log, or copies.", "kind"),
 		indexQueue:     desc("vertebra_index_queue_documents", "Documents that bleve does not have yet."),
 		indexLag:       desc("vertebra_index_lag_seconds", "Age of the oldest document that bleve does not have yet."),
 		indexDocuments: desc("vertebra_index_live_documents", "Documents in bleve."),
@@ -103,7 +105,7 @@ func (m *nodeMetrics) Describe(to chan<- *prometheus.Desc) {
 		m.visible, m.applied, m.queuedPayloads, m.leading, m.diskBytes, m.written, m.readAmp, m.cacheHits, m.cacheMisses,
 		m.peersRejected, m.peersRefused, m.indexQueue, m.indexLag, m.indexDocuments, m.indexSegments, m.indexDisk, m.indexRefused, m.indexRemaining,
 		m.readOnly, m.slow, m.clockAhead, m.diskFree, m.roundTrip, m.lag, m.leases, m.declinesLeases,
-		m.sealedFiles, m.sealedNewest,
+		m.sealedFiles, m.sealedNewest, m.peersReceived,
 	} {
 		to <- d
 	}
@@ -163,6 +165,9 @@ func (m *nodeMetrics) Collect(to chan<- prometheus.Metric) {
 		} {
 			gauge(m.peersRefused, float64(count), reason)
 			to <- prometheus.MustNewConstMetric(m.peersRejected, prometheus.CounterValue, float64(count), reason)
+		}
+		for kind, bytes := range map[string]int64{"messages": peers.BytesIn, "copies": peers.StreamBytesIn} {
+			to <- prometheus.MustNewConstMetric(m.peersReceived, prometheus.CounterValue, float64(bytes), kind)
 		}
 	}
 	indexed := m.host.Index.Metrics()

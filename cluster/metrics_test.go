@@ -29,6 +29,7 @@ func TestFollowersExportLeaderMetrics(t *testing.T) {
 				"vertebra_cluster_follower_lag_entries":         2 * len(n.Table().Shards()),
 				"vertebra_cluster_watchdog_handovers_total":     len(health.Causes()),
 				"vertebra_transport_rejected_connections_total": 3,
+				"vertebra_transport_received_bytes_total":       2,
 			} {
 				if series[name] != want {
 					t.Errorf("node %d: %d series of %s, want %d", k+1, series[name], name, want)
