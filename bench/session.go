@@ -17,6 +17,7 @@ import (
 
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/bench/call"
+	"vertebra/consensus/dial"
 	"vertebra/consensus/pacing"
 )
 
@@ -76,7 +77,7 @@ func dialGRPC(t Target, opts ...grpc.DialOption) (c *grpcConn, err error) {
 	}
 	c = &grpcConn{target: t}
 	opts = append(opts, grpc.WithTransportCredentials(transport), grpc.WithNoProxy(), grpc.WithUnaryInterceptor(c.invoke),
-		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxResponseBytes)))
+		grpc.WithContextDialer(new(dial.Dialer).DialTCP), grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxResponseBytes)))
 	if c.conn, err = grpc.NewClient("passthrough:///"+t.GRPC, opts...); err != nil {
 		return nil, fmt.Errorf("bench: %s: %w", t.GRPC, err)
 	}

@@ -17,6 +17,8 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/tidwall/gjson"
+
+	"vertebra/consensus/dial"
 )
 
 // Demographics is the base path of the demographics service.
@@ -133,12 +135,19 @@ const maxIdleConns = 8
 
 // NewClient returns a client with the given identity headers and timeout. Zero means no timeout.
 func NewClient(identity http.Header, timeout time.Duration) *Client {
-	return &Client{Header: identity, MaxResponseBytes: maxResponseBytes, http: http.Client{Timeout: timeout, Transport: &http.Transport{MaxIdleConnsPerHost: maxIdleConns, DisableCompression: true}}}
+	transport := &http.Transport{
+		DialContext: new(dial.Dialer).DialContext, MaxIdleConnsPerHost: maxIdleConns, DisableCompression: true,
+	}
+	return &Client{
+		Header: identity, MaxResponseBytes: maxResponseBytes, http: http.Client{Timeout: timeout, Transport: transport},
+	}
 }
 
-// SetDialer replaces the TCP dialer. Call it before the first request.
-func (c *Client) SetDialer(dial func(ctx context.Context, network, address string) (net.Conn, error)) {
-	c.http.Transport.(*http.Transport).DialContext = dial
+// SetDialer replaces the TCP dialer, unless connect is nil. Call it before the first request.
+func (c *Client) SetDialer(connect func(ctx context.Context, network, address string) (net.Conn, error)) {
+	if connect != nil {
+		c.http.Transport.(*http.Transport).DialContext = connect
+	}
 }
 
 // SetTLS makes the client use HTTPS. Call it before the first request.

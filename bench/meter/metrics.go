@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"vertebra/bench/outcome"
+	"vertebra/consensus/dial"
 )
 
 // Metrics are a node's metrics by name and labels, as its admin port shows them.
@@ -23,6 +24,9 @@ const (
 	patience        = 2 * time.Second
 )
 
+// dialer is shared by all scrapes, so that a slow name server delays only the first.
+var dialer dial.Dialer
+
 // ReadMetrics scrapes the admin port at host:port. It returns nil for an empty address.
 func ReadMetrics(ctx context.Context, admin string) (Metrics, error) {
 	return Server{Admin: admin}.metrics(ctx)
@@ -32,7 +36,7 @@ func (s Server) metrics(ctx context.Context) (Metrics, error) {
 	if s.Admin == "" {
 		return nil, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := dial.WithTimeout(ctx, patience, context.DeadlineExceeded)
 	defer cancel()
 	scheme := "http://"
 	if s.TLS != nil {
@@ -42,7 +46,8 @@ func (s Server) metrics(ctx context.Context) (Metrics, error) {
 	if err != nil {
 		return nil, err
 	}
-	transport := &http.Transport{TLSClientConfig: s.TLS, DisableKeepAlives: true} // no connection outlives a process
+	// No connection may outlive a process.
+	transport := &http.Transport{DialContext: dialer.DialContext, TLSClientConfig: s.TLS, DisableKeepAlives: true}
 	response, err := transport.RoundTrip(request)
 	if err != nil {
 		return nil, fmt.Errorf("meter: metrics: %w", err)

@@ -34,6 +34,12 @@ func (d *Dialer) DialContext(ctx context.Context, network, address string) (net.
 	return d.dial(ctx, network, address, func(last result) []netip.Addr { return last.ifRecent() })
 }
 
+// DialTCP is DialContext for TCP, in the form that gRPC takes. gRPC ignores HTTPS_PROXY once it has a dialler, so a
+// client that honours that variable must first ask [IsProxied].
+func (d *Dialer) DialTCP(ctx context.Context, address string) (net.Conn, error) {
+	return d.DialContext(ctx, "tcp", address)
+}
+
 // DialPeer connects to a server whose identity the caller verifies, so that an outdated address is harmless. If the name
 // does not resolve promptly, it also tries the name's last result, however old, and other, unless that is zero.
 func (d *Dialer) DialPeer(ctx context.Context, address string, other netip.Addr) (net.Conn, error) {

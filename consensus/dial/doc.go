@@ -9,5 +9,8 @@
 //  3. Every dial starts or joins a look-up, and uses its result if that is prompt. So a name that has moved wins.
 //  4. Otherwise the dial tries a recent result. [Dialer.DialPeer] also tries older and second-hand addresses.
 //
+// Two kinds of gRPC client use gRPC's own resolver instead, which also gives a look-up its own time limit: that of package
+// leaders, whose caller chooses the options, and the exporter of traces. A dialler would disable their proxies.
+//
 // The package imports no other of this module, so that every layer can use it.
 package dial

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -21,6 +22,7 @@ import (
 	"vertebra/cmd/vertebra/adminapi"
 	"vertebra/cmd/vertebra/certs"
 	"vertebra/cmd/vertebra/cli"
+	"vertebra/consensus/dial"
 )
 
 // diagnosingCredentials wraps transport credentials to detect permanent connection failures, such as a wrong port or certificate.
@@ -48,6 +50,9 @@ func (s *Settings) Dial(options ...grpc.DialOption) (*grpc.ClientConn, *diagnosi
 	var addresses []resolver.Address
 	for _, address := range cli.SplitList(s.GRPC) {
 		addresses = append(addresses, resolver.Address{Addr: address, ServerName: address})
+	}
+	if !slices.ContainsFunc(cli.SplitList(s.GRPC), dial.IsProxied) {
+		options = append(options, grpc.WithContextDialer(new(dial.Dialer).DialTCP))
 	}
 	nodes := manual.NewBuilderWithScheme("nodes")
 	nodes.InitialState(resolver.State{Addresses: addresses})
