@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"strings"
 	"time"
 
 	"vertebra/bench/people"
@@ -36,7 +37,8 @@ type centresSettings struct {
 
 func parseCentres(arguments []string) (s centresSettings, err error) {
 	flags := flag.NewFlagSet("peers "+centresCommand, flag.ContinueOnError)
-	systems := flags.String("systems", "vertebra,etcd,postgres-primary,postgres-standbys", "systems, in order")
+	systems := flags.String("systems", "vertebra,etcd,postgres-primary,postgres-standbys-http,postgres-standbys",
+		"systems, in order")
 	quick := flags.Bool("quick", false, "make the other defaults small, for a smoke test whose figures mean nothing")
 	flags.IntVar(&s.records, "records", 10_000, "number of patients")
 	flags.Uint64Var(&s.seed, "seed", 1, "seed of the patients and of the requests")
@@ -89,9 +91,11 @@ func (s centresSettings) deployments() (all []deployment, err error) {
 			all = append(all, &postgresCentres{})
 		case "postgres-standbys":
 			all = append(all, &postgresCentres{readsLocally: true})
+		case "postgres-standbys-http":
+			all = append(all, &postgresHTTPCentres{postgresCentres: postgresCentres{readsLocally: true}})
 		default:
-			return nil, fmt.Errorf("there is no system %q; there are vertebra, etcd, postgres-primary and "+
-				"postgres-standbys", name)
+			return nil, fmt.Errorf("there is no system %q; there are vertebra, etcd, postgres-primary, "+
+				"postgres-standbys and postgres-standbys-http", name)
 		}
 	}
 	return all, nil
@@ -168,7 +172,7 @@ func compareCentres(ctx context.Context, s centresSettings) (err error) {
 	for i, d := range all {
 		result, failed := c.measureSystem(ctx, d, filepath.Join(dir, fmt.Sprint(s.systems[i], i)))
 		result.System, result.Configuration = d.describe()
-		result.Linearizable = s.systems[i] != "postgres-standbys"
+		result.Linearizable = !strings.HasPrefix(s.systems[i], "postgres-standbys")
 		if failed != nil {
 			result.Error = failed.Error()
 		}

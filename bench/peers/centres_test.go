@@ -18,7 +18,7 @@ import (
 
 func TestCentresFlags(t *testing.T) {
 	s, err := parseCentres([]string{"--records", "700", "--quick"})
-	if err != nil || s.records != 700 || s.settle != time.Second || len(s.systems) != 4 {
+	if err != nil || s.records != 700 || s.settle != time.Second || len(s.systems) != 5 {
 		t.Errorf("--quick with an explicit flag gave %+v, %v", s, err)
 	}
 	for _, arguments := range []string{

@@ -151,6 +151,37 @@ func TestPostgres(t *testing.T) {
 			t.Errorf("an invalid date: error %v", err)
 		}
 	})
+	t.Run("a deferred log has the same entries, once they are shipped", func(t *testing.T) {
+		pool, err := pgxpool.New(t.Context(), p.poolSource())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer pool.Close()
+		log := new(deferredLog)
+		server := httptest.NewServer(patientHandler{pool: pool, deferred: log}.routes())
+		defer server.Close()
+		deferring := &fhirClient{http: server.Client(), address: server.Listener.Addr().String()}
+		if _, err := conn.Exec(t.Context(), `TRUNCATE access_log`); err != nil {
+			t.Fatal(err)
+		}
+		if body, err := deferring.read(t.Context(), d.keys[3]); !bytes.Equal(body, d.value(3, 7)) || err != nil {
+			t.Errorf("body %s, error %v", body, err)
+		}
+		found, err := deferring.trace(t.Context(), url.Values{"family": {d.persons[5].Family}})
+		if err != nil || !slices.Contains(found, d.keys[5]) {
+			t.Errorf("found %q, want %s; error %v", found, d.keys[5], err)
+		}
+		if _, err := deferring.trace(t.Context(), url.Values{"family": {"*"}}); !errors.Is(err, errTooMany) {
+			t.Errorf("a search for everyone: error %v", err)
+		}
+		wantLogged(t)
+		for range 2 { // no entry may be stored twice
+			if err := log.ship(t.Context(), pool); err != nil {
+				t.Fatal(err)
+			}
+		}
+		wantLogged(t, append(found, d.keys[3], "")...)
+	})
 	t.Run("no record is returned if the commit fails", func(t *testing.T) {
 		_, err := conn.Exec(t.Context(), `TRUNCATE access_log; ALTER TABLE access_log ADD UNIQUE (nhs) INITIALLY DEFERRED`)
 		if _, first := client.read(t.Context(), d.keys[0]); err != nil || first != nil {

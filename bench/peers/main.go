@@ -93,6 +93,8 @@ func serve(arguments []string) {
 		err = serveBare(arguments[1], arguments[2])
 	case len(arguments) == 4 && arguments[0] == handlerFlag:
 		err = serveHandler(arguments[1], arguments[2], arguments[3])
+	case len(arguments) == 4 && arguments[0] == standbyHandlerFlag:
+		err = serveStandbyHandler(arguments[1], arguments[2], arguments[3])
 	case len(arguments) == 2 && arguments[0] == floorFlag:
 		err = listenAndServe(arguments[1], "", floorHandler())
 	default:

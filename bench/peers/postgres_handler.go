@@ -15,7 +15,11 @@ import (
 // follows the commit.
 //
 // The handler trusts the gateway's headers, and has no permissions, redaction, merged numbers or rate limits.
-type patientHandler struct{ pool *pgxpool.Pool }
+type patientHandler struct {
+	pool *pgxpool.Pool
+	// If set, deferred takes the audit entries of reads and searches, whose statements then only select.
+	deferred *deferredLog
+}
 
 // serveHandler is the server of [postgresHTTP].
 func serveHandler(address, certs, source string) error {
@@ -28,12 +32,16 @@ func serveHandler(address, certs, source string) error {
 	if err := fillPool(ctx, pool); err != nil {
 		return err
 	}
-	h, mux := patientHandler{pool}, http.NewServeMux()
+	return listenAndServe(address, certs, patientHandler{pool: pool}.routes())
+}
+
+func (h patientHandler) routes() http.Handler {
+	mux := http.NewServeMux()
 	mux.HandleFunc("GET /readyz", func(http.ResponseWriter, *http.Request) {})
 	mux.HandleFunc("GET "+patientPath+"/{number}", h.read)
 	mux.HandleFunc("GET "+patientPath, h.search)
 	mux.HandleFunc("PATCH "+patientPath+"/{number}", h.patch)
-	return listenAndServe(address, certs, mux)
+	return mux
 }
 
 // fillPool opens all connections. Each is a server process, whose CPU time counts only if it exists when a turn begins.
@@ -58,6 +66,12 @@ SELECT nhs, body FROM person WHERE nhs = $1`
 logged AS (INSERT INTO access_log SELECT now(), %s, nhs
 	FROM (SELECT count(*) FROM found) AS total LEFT JOIN found ON total.count <= %d)
 SELECT nhs, body FROM found`
+)
+
+// These statements do the same without logging.
+const (
+	plainReadStatement = `SELECT nhs, body FROM person WHERE nhs = $1`
+	plainSearchFormat  = `SELECT nhs, body FROM person WHERE %s LIMIT %d`
 )
 
 // accessOf returns the parameters of a request's audit entry.
@@ -86,8 +100,15 @@ func (h patientHandler) query(r *http.Request, statement string, arguments []any
 
 func (h patientHandler) read(w http.ResponseWriter, r *http.Request) {
 	var record []byte
-	arguments := append([]any{r.PathValue("number")}, accessOf(r, "read")...)
-	err := h.query(r, readStatement, arguments, func(_, body []byte) { record = slices.Clone(body) })
+	number := r.PathValue("number")
+	statement, arguments := plainReadStatement, []any{number}
+	if h.deferred == nil {
+		statement, arguments = readStatement, append(arguments, accessOf(r, "read")...)
+	}
+	err := h.query(r, statement, arguments, func(_, body []byte) { record = slices.Clone(body) })
+	if err == nil && h.deferred != nil {
+		err = h.deferred.add(r, "read", []string{number})
+	}
 	switch {
 	case err != nil:
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
@@ -107,17 +128,25 @@ func (h patientHandler) search(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
-	n := len(arguments)
-	entry := fmt.Sprintf("$%d, $%d, $%d, $%d, $%d, $%d", n+1, n+2, n+3, n+4, n+5, n+6)
-	statement := fmt.Sprintf(searchFormat, where, mostFound+1, entry, mostFound)
+	statement, arguments := h.searchStatement(r, where, arguments)
 	bundle := append(make([]byte, 0, 2048), `{"resourceType":"Bundle","type":"searchset","timestamp":"`...)
 	bundle = append(time.Now().UTC().AppendFormat(bundle, time.RFC3339), '"')
 	total, separator := 0, `,"entry":[`
-	err = h.query(r, statement, append(arguments, accessOf(r, "search")...), func(number, body []byte) {
+	var disclosed []string
+	err = h.query(r, statement, arguments, func(number, body []byte) {
+		if h.deferred != nil {
+			disclosed = append(disclosed, string(number))
+		}
 		bundle = fmt.Appendf(bundle, `%s{"fullUrl":"http://%s%s/%s","search":{"score":1},"resource":%s}`,
 			separator, r.Host, patientPath, number, body)
 		total, separator = total+1, ","
 	})
+	if total > mostFound {
+		disclosed = nil
+	}
+	if err == nil && h.deferred != nil {
+		err = h.deferred.add(r, "search", disclosed)
+	}
 	switch {
 	case err != nil:
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
@@ -128,4 +157,14 @@ func (h patientHandler) search(w http.ResponseWriter, r *http.Request) {
 	default:
 		respond(w, fmt.Appendf(bundle, `],"total":%d}`, total))
 	}
+}
+
+// searchStatement returns the statement for a condition with its arguments, and all arguments of that statement.
+func (h patientHandler) searchStatement(r *http.Request, where string, arguments []any) (string, []any) {
+	if h.deferred != nil {
+		return fmt.Sprintf(plainSearchFormat, where, mostFound+1), arguments
+	}
+	n := len(arguments)
+	entry := fmt.Sprintf("$%d, $%d, $%d, $%d, $%d, $%d", n+1, n+2, n+3, n+4, n+5, n+6)
+	return fmt.Sprintf(searchFormat, where, mostFound+1, entry, mostFound), append(arguments, accessOf(r, "search")...)
 }

@@ -61,7 +61,7 @@ func TestPostgresPatch(t *testing.T) {
 		req, resp := httptest.NewRequest(http.MethodPatch, readURI(number), body), httptest.NewRecorder()
 		req.SetPathValue("number", number)
 		req.Header.Set("If-Match", etag)
-		patientHandler{pool}.patch(resp, req)
+		patientHandler{pool: pool}.patch(resp, req)
 		if resp.Code != want {
 			t.Errorf("%s with %s: status %d, want %d: %s", operations, etag, resp.Code, want, resp.Body)
 		}
