@@ -68,16 +68,20 @@ func appendPart[T string | []byte](b []byte, part T) []byte {
 
 // partEnd returns the offset just past the first part's terminator, or -1 if there is none.
 func partEnd(b []byte) int {
-	for at := 0; ; {
-		i := bytes.IndexByte(b[at:], escape)
-		if i < 0 || at+i+1 >= len(b) {
-			return -1
+	for at := 0; at+1 < len(b); at += 2 {
+		// A number in a key begins with several zero bytes, and a search for each would cost more than this test.
+		if b[at] != escape {
+			i := bytes.IndexByte(b[at:len(b)-1], escape)
+			if i < 0 {
+				return -1
+			}
+			at += i
 		}
-		if b[at+i+1] == terminator {
-			return at + i + 2
+		if b[at+1] == terminator {
+			return at + 2
 		}
-		at += i + 2
 	}
+	return -1
 }
 
 // cutPart returns the first part of b, unescaped, and the remaining bytes. The part aliases b if it contains no
@@ -134,12 +138,17 @@ func recordEnd(key []byte) (int, bool) {
 // Pebble's default appends a zero byte, which sorts before the versions and makes NextPrefix stop at each version in a
 // memtable.
 func recordSuccessor(dst, prefix []byte) []byte {
-	dst = append(dst, prefix...)
 	if end, ok := recordEnd(prefix); ok && end == len(prefix) {
-		dst[len(dst)-1] = terminator + 1
-		return dst
+		return appendAfterRecord(dst, prefix)
 	}
-	return append(dst, 0)
+	return append(append(dst, prefix...), 0)
+}
+
+// appendAfterRecord appends the first key after all versions of a record, given its key without a version.
+func appendAfterRecord(dst, prefix []byte) []byte {
+	dst = append(dst, prefix...)
+	dst[len(dst)-1] = terminator + 1
+	return dst
 }
 
 // newComparer returns a bytewise comparer. Because parts are terminated, byte order is also the prefix-then-suffix

@@ -136,6 +136,8 @@ func (v *View) queued(queue []byte, low []byte) iter.Seq2[record.Record, error] 
 
 // run performs the scan. It returns false if yield must not be called again.
 func (w *queueWalk) run(yield func(record.Record, error) bool) (more bool) {
+	// next is the key after the current record's versions. kept is the buffer that w.empty may still be using.
+	var next, kept []byte
 	ok := w.enter(w.empty)
 	for ok {
 		key := w.it.Key()
@@ -153,16 +155,18 @@ func (w *queueWalk) run(yield func(record.Record, error) bool) (more bool) {
 			return false
 		}
 		of := key[:len(key)-versionLen]
-		next := recordSuccessor(nil, of)
+		next = appendAfterRecord(next[:0], of)
+		after := next
 		if r.Version != 0 {
 			w.learn(of) // exclude the version, since a future deletion sorts before it
 			if !yield(r, nil) {
 				return false
 			}
-			w.empty = next
+			w.empty = after
+			next, kept = kept, next
 		}
-		if gapEnd(w.known, next) != nil {
-			ok = w.enter(next)
+		if gapEnd(w.known, after) != nil {
+			ok = w.enter(after)
 		} else {
 			ok = w.it.NextPrefix()
 		}
