@@ -97,13 +97,16 @@ const (
 	opNotify     = "prescription-dispensed"
 	opTrack      = "prescription-track"
 	opInbox      = "mailbox-look"
+	opNominated  = "prescription-nominated"
+	opPoint      = "pointer-create"
 )
 
 // kindOf classifies an operation as a read, a search or a write.
 func kindOf(operation string) outcome.Kind {
 	switch operation {
 	case opCreate, opUpdate, opPut, opOrder, opRelease, opNotify, "summary-upload", opVaccinate, opCorrectVaccination, opDeleteVaccination,
-		opRegisterDeath, opCancelDeath, opConfirm, opRefer, opRevoke, opBook, opCancelBooking, opCollectEvent, opEventDelay:
+		opRegisterDeath, opCancelDeath, opConfirm, opRefer, opRevoke, opBook, opCancelBooking, opCollectEvent, opEventDelay,
+		opNominated, opPoint:
 		return outcome.KindWrite
 	case "pointer-search", opTrack, opVaccinations, opPracticeIssues, opReferrals, opEncounters, opSlots:
 		return outcome.KindSearch
@@ -178,6 +181,9 @@ func parseMix(list string) (Mix, error) {
 	if mix.has(opEventDelay) && mix.has(opCollectEvent) {
 		return Mix{}, errCollectsAwaitedEvents
 	}
+	if mix.has(opNominated) && mix.has(opRelease, opNotify) {
+		return Mix{}, errReleasesAwaitedOrders
+	}
 	mix.Name = strings.Join(parts, ",")
 	return mix, nil
 }
@@ -196,7 +202,7 @@ func (m Mix) has(operations ...string) bool {
 
 // NeedsRecords reports whether people must have pointers and summaries.
 func (m Mix) NeedsRecords() bool {
-	return m.has(opEverything, "pointer-search", "summary-get", "summary-upload")
+	return m.has(opEverything, "pointer-search", "summary-get", "summary-upload", opPoint)
 }
 
 // NeedsVaccinations reports whether each person must have care.VaccinationsEach.

@@ -9,17 +9,18 @@ import (
 
 func TestCustomMix(t *testing.T) {
 	for list, want := range map[string]string{
-		"patient-read=80,patient-update=20":  "[{patient-read 80} {patient-update 20}]",
-		" trace-exact = 1, patient-update=0": "[{trace-exact 1}]",
-		"patient-read=1,patient-read=2":      "twice",
-		"patient-read,trace-exact":           "needs a weight",
-		"patient-read=0.8":                   "whole number",
-		"patient-read=-1":                    "whole number",
-		"patient-read=9223372036854775807":   "whole number",
-		"patient-read=0":                     "every weight",
-		"event-delay=1,event-collect=1":      "cannot be mixed",
-		"reads=1":                            "patient-update",
-		"nothing":                            "patient-update",
+		"patient-read=80,patient-update=20":               "[{patient-read 80} {patient-update 20}]",
+		" trace-exact = 1, patient-update=0":              "[{trace-exact 1}]",
+		"patient-read=1,patient-read=2":                   "twice",
+		"patient-read,trace-exact":                        "needs a weight",
+		"patient-read=0.8":                                "whole number",
+		"patient-read=-1":                                 "whole number",
+		"patient-read=9223372036854775807":                "whole number",
+		"patient-read=0":                                  "every weight",
+		"event-delay=1,event-collect=1":                   "cannot be mixed",
+		"prescription-nominated=1,prescription-release=1": "cannot be mixed",
+		"reads=1": "patient-update",
+		"nothing": "patient-update",
 	} {
 		mix, err := LookupMix(list)
 		if got := fmt.Sprint(mix.Shares, err); !strings.Contains(got, want) {

@@ -49,7 +49,8 @@ func operations() map[string]operationFunc {
 		opOrder: (*loadClient).drawOrder, opRelease: (*loadClient).drawRelease, opNotify: (*loadClient).drawNotify, opTrack: (*loadClient).drawTrack,
 		opInbox: (*loadClient).drawInbox, opCreate: (*loadClient).drawCreate,
 		opListMailbox: (*loadClient).drawListMailbox, opCollectEvent: (*loadClient).drawCollectEvent,
-		opEventDelay:   (*loadClient).drawEventDelay,
+		opEventDelay: (*loadClient).drawEventDelay, opNominated: (*loadClient).drawNominated,
+		opPoint:        (*loadClient).drawPointer,
 		"trace-unseen": (*loadClient).drawUnseenTrace, "trace-any-age": Workload{trace: traceAnyAge}.draw,
 	}
 	maps.Copy(all, careOperations())
@@ -158,7 +159,11 @@ func (m *loadClient) drawUpdate(ctx context.Context) (operation, error) {
 	if err != nil {
 		return operation{}, err
 	}
-	number := string(p.Number)
+	return m.updateOf(ctx, place, string(p.Number))
+}
+
+// updateOf returns the update of the patient with an index.
+func (m *loadClient) updateOf(ctx context.Context, place int, number string) (_ operation, err error) {
 	known, ok := m.versions[place]
 	if !ok {
 		if known, err = m.lookUp(ctx, number); err != nil {
@@ -333,6 +338,28 @@ func (m *loadClient) drawRelease(ctx context.Context) (operation, error) {
 		return m.substitute(ctx, opOrder, (*loadClient).drawOrder)
 	}
 }
+
+// drawNominated releases the orders that wait for the pharmacy of the oldest one. If there is none, it places an order
+// instead.
+func (m *loadClient) drawNominated(ctx context.Context) (operation, error) {
+	select {
+	case p := <-m.load.prescriptions.ordered:
+		o := m.message(http.MethodPost, prescribing.ReleasePath, prescribing.Collect(uuid.NewString(), p.Pharmacy), nil, nil)
+		o.check = func(_ int, resp patientResponse) verdict {
+			if isSignatureRejected(resp.body) {
+				return verdict{fault: faultSignature}
+			}
+			// An empty release would flatter the latency. It means that an earlier one has taken this order too.
+			return verdict{fault: resp.fault, gone: resp.fault == "" && countReleased(resp.body) == 0}
+		}
+		return o, nil
+	default:
+		return m.substitute(ctx, opOrder, (*loadClient).drawOrder)
+	}
+}
+
+// errReleasesAwaitedOrders rejects a mix in which a pharmacy could release the order that a client releases by its ID.
+var errReleasesAwaitedOrders = errors.New(opNominated + " cannot be mixed with " + opRelease + " or " + opNotify)
 
 func (m *loadClient) drawNotify(ctx context.Context) (operation, error) {
 	s := m.load.prescriptions

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/cespare/xxhash/v2"
 	"github.com/tidwall/gjson"
 
 	"vertebra/api/framework/access"
@@ -28,9 +29,12 @@ const pollInterval = 5 * time.Millisecond
 // eventClaims holds the IDs of the events that a generator's clients are collecting. It is safe for concurrent use.
 type eventClaims struct{ ids sync.Map }
 
-// claim returns an ID from a listing of the inbox that no other client has, or "".
-func (c *eventClaims) claim(listing []byte) string {
+// claim returns an ID from a listing of the inbox that no other client has, or "". Generators divide the IDs by a hash.
+func (c *eventClaims) claim(listing []byte, own partition) string {
 	for _, id := range gjson.GetBytes(listing, "messages").Array() {
+		if xxhash.Sum64String(id.Str)%uint64(own.count) != uint64(own.index) {
+			continue
+		}
 		if _, taken := c.ids.LoadOrStore(id.Str, true); !taken {
 			return id.Str
 		}
@@ -69,7 +73,7 @@ func (m *loadClient) drawCollectEvent(ctx context.Context) (operation, error) {
 	if err != nil {
 		return failedOperation(err), nil
 	}
-	id := m.load.claims.claim(listing)
+	id := m.load.claims.claim(listing, m.load.settings.partition())
 	if id == "" {
 		return m.substitute(ctx, opUpdate, (*loadClient).drawUpdate)
 	}
@@ -118,7 +122,7 @@ func (m *loadClient) nextEvents(ctx context.Context) (ids []string, err error) {
 // drawEventDelay updates a patient, and waits for the event. Its latency runs from the acknowledgement of the update to
 // the listing that has the event, so it includes neither the update nor the downloads that identify the event.
 func (m *loadClient) drawEventDelay(ctx context.Context) (operation, error) {
-	o, err := m.drawUpdate(ctx)
+	o, err := m.drawUpdateOfTheLiving(ctx)
 	if err != nil {
 		return o, err
 	}
@@ -141,6 +145,18 @@ func (m *loadClient) drawEventDelay(ctx context.Context) (operation, error) {
 		return responses, err
 	}
 	return o, nil
+}
+
+// drawUpdateOfTheLiving is like drawUpdate, but avoids the deceased. They have no practice, so the subscriber gets no
+// event about them.
+func (m *loadClient) drawUpdateOfTheLiving(ctx context.Context) (operation, error) {
+	for range maxDraws {
+		place := m.ownedIndex(forUpdates)
+		if p := m.load.people.person(place); isUnrestricted(p) && !isDeceased(p) {
+			return m.updateOf(ctx, place, string(p.Number))
+		}
+	}
+	return operation{}, errNoSuitablePatient
 }
 
 // skipEvents moves the client to the end of the inbox, so that it downloads no earlier event.

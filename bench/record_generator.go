@@ -41,24 +41,30 @@ var pointerTypes = [PointersEach][2]string{
 // AppendPointers appends patient i's pointers as NDJSON, with ids in the server's format.
 func (r Records) AppendPointers(dst []byte, i int) ([]byte, error) {
 	number, rng := r.people.Number(i), rand.NewChaCha8([32]byte{1, byte(i), byte(i >> 8), byte(i >> 16), byte(i >> 24), byte(r.people.Seed())})
-	for k, kind := range pointerTypes {
+	for k := range pointerTypes {
 		id, err := pointers.NewID(rng, recordOrganisation, record.Subject(number))
 		if err != nil {
 			return dst, err
 		}
-		dst = fmt.Appendf(dst, `{"resourceType":"DocumentReference","id":%q,"status":"current","docStatus":"final",`+
-			`"type":{"coding":[{"system":"http://snomed.info/sct","code":%q,"display":%q}]},`+
-			`"category":[{"coding":[{"system":"http://snomed.info/sct","code":"734163000","display":"Care plan"}]}],`+
-			`"subject":{"identifier":{"system":"https://fhir.nhs.uk/Id/nhs-number","value":%q}},"date":"2024-0%d-12T10:45:41.746Z",`+
-			`"author":[{"identifier":{"system":"https://fhir.nhs.uk/Id/ods-organization-code","value":%q}}],`+
-			`"custodian":{"identifier":{"system":"https://fhir.nhs.uk/Id/ods-organization-code","value":%q}},`+
-			`"content":[{"attachment":{"contentType":"application/pdf","language":"en-UK","url":"https://records.example.org/documents/%s.pdf","title":%q},`+
-			`"format":{"system":"https://fhir.nhs.uk/England/CodeSystem/England-NRLFormatCode","code":"urn:nhs-ic:unstructured","display":"Unstructured document"}}],`+
-			`"context":{"practiceSetting":{"coding":[{"system":"http://snomed.info/sct","code":"788002001","display":"Adult mental health service"}]}}}`,
-			id, kind[0], kind[1], number, k+1, recordOrganisation, recordOrganisation, id, kind[1])
+		dst = appendPointer(dst, string(id), string(number), recordOrganisation, k)
 		dst = append(dst, '\n')
 	}
 	return dst, nil
+}
+
+// appendPointer appends an organisation's pointer of the kth type.
+func appendPointer(dst []byte, id, number, organisation string, k int) []byte {
+	kind := pointerTypes[k]
+	return fmt.Appendf(dst, `{"resourceType":"DocumentReference","id":%q,"status":"current","docStatus":"final",`+
+		`"type":{"coding":[{"system":"http://snomed.info/sct","code":%q,"display":%q}]},`+
+		`"category":[{"coding":[{"system":"http://snomed.info/sct","code":"734163000","display":"Care plan"}]}],`+
+		`"subject":{"identifier":{"system":"https://fhir.nhs.uk/Id/nhs-number","value":%q}},"date":"2024-0%d-12T10:45:41.746Z",`+
+		`"author":[{"identifier":{"system":"https://fhir.nhs.uk/Id/ods-organization-code","value":%q}}],`+
+		`"custodian":{"identifier":{"system":"https://fhir.nhs.uk/Id/ods-organization-code","value":%q}},`+
+		`"content":[{"attachment":{"contentType":"application/pdf","language":"en-UK","url":"https://records.example.org/documents/%s.pdf","title":%q},`+
+		`"format":{"system":"https://fhir.nhs.uk/England/CodeSystem/England-NRLFormatCode","code":"urn:nhs-ic:unstructured","display":"Unstructured document"}}],`+
+		`"context":{"practiceSetting":{"coding":[{"system":"http://snomed.info/sct","code":"788002001","display":"Adult mental health service"}]}}}`,
+		id, kind[0], kind[1], number, k+1, organisation, organisation, id, kind[1])
 }
 
 // HasSummary reports whether person i has a summary.

@@ -117,6 +117,11 @@ func newLab(ctx context.Context, c Config, dir string) (_ *Lab, err error) {
 			return nil, err
 		}
 	}
+	if c.CopyRate > 0 {
+		if err := l.writeSettings(c.CopyRate); err != nil {
+			return nil, errors.Join(err, l.close())
+		}
+	}
 	if c.Secure {
 		if err := l.issueCertificates(ctx); err != nil {
 			return nil, errors.Join(err, l.close())
@@ -176,6 +181,9 @@ func (l *Lab) arguments(n *Node, member string, expect int) []string {
 	} else {
 		arguments = append(arguments, "--access", "gateway")
 	}
+	if l.Config.CopyRate > 0 {
+		arguments = append(arguments, "--config", l.settingsPath())
+	}
 	if l.supports.wan {
 		arguments = append(arguments, "--wan", l.wanPath())
 	}
@@ -211,8 +219,8 @@ func (l *Lab) StartAll(ctx context.Context) error {
 	return waiting.Wait()
 }
 
-// upgrade performs a rolling restart with another binary.
-func (l *Lab) upgrade(ctx context.Context, binary string) error {
+// Upgrade performs a rolling restart with another binary.
+func (l *Lab) Upgrade(ctx context.Context, binary string) error {
 	for _, n := range l.Nodes {
 		if err := n.Stop(); err != nil {
 			return err

@@ -1,6 +1,7 @@
 package faults
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -8,7 +9,10 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	measured "vertebra/bench/outcome"
+	"vertebra/cluster/placement"
 	"vertebra/lab/wan"
 )
 
@@ -108,3 +112,25 @@ func CutsOf(dataCentre string, all []string) (cuts []wan.CutRule) {
 
 // NetworkUpdateDelay is how long all nodes take to notice a change to the network file, which they poll every 100 ms.
 const NetworkUpdateDelay = 300 * time.Millisecond
+
+// GatherLeaders transfers every leadership to a data centre, which is quicker than waiting for the planner.
+func (l *Lab) GatherLeaders(ctx context.Context, centre string) error {
+	status, err := l.Status(ctx)
+	if err != nil {
+		return err
+	}
+	var transfers errgroup.Group
+	for _, s := range status.Shards {
+		at := slices.IndexFunc(l.Nodes, func(n *Node) bool {
+			votes := func(r placement.ReplicaStatus) bool { return r.Node == n.ID && r.Role == placement.Voter }
+			return n.DataCentre == centre && slices.ContainsFunc(s.Replicas, votes)
+		})
+		if at < 0 {
+			return fmt.Errorf("shard %d has no voter in %s", s.ID, centre)
+		}
+		transfers.Go(func() error {
+			return l.Command(ctx, fmt.Sprintf("shards/%d/transfer", s.ID), map[string]string{"to": l.Nodes[at].ID})
+		})
+	}
+	return transfers.Wait()
+}

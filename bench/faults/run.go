@@ -40,6 +40,8 @@ type Config struct {
 	InventedAccesses bool `json:",omitempty"`
 	// If set, Import writes the patients with which the first node starts. The other nodes then join it.
 	Import func(io.Writer) error `json:"-"`
+	// If set, CopyRate is the nodes' first copy-rate, in MiB a second, which [Lab.SetCopyRate] can then change.
+	CopyRate int `json:",omitempty"`
 	// Bare disables network and disk fault injection, so that nodes have the same overhead as in production.
 	Bare bool
 	// Duration is how long clients and faults run.
@@ -169,7 +171,7 @@ func (l *Workload) runWithFaults(ctx context.Context, lanes [2][]PlannedFault) (
 		return nil, err
 	}
 	if l.Config.Upgraded != "" {
-		if err := l.Lab.upgrade(ctx, l.Config.Binary); err != nil {
+		if err := l.Lab.Upgrade(ctx, l.Config.Binary); err != nil {
 			return nil, err
 		}
 	}

@@ -70,9 +70,20 @@ func (s distantSystem) linearizable() string {
 	return "no"
 }
 
+// isBare reports whether a system is the standbys without a handler, whose reads do less work than the others'.
+func (s distantSystem) isBare() bool { return s.System == "PostgreSQL, standbys" }
+
 // headline returns the table that the README shares with the page. The tables distances and pauses omit its figures.
 func (r *results) headline() string {
-	systems := r.distantSystems()
+	return r.mainFigures(slices.DeleteFunc(r.distantSystems(), distantSystem.isBare))
+}
+
+// bare returns the same figures for the system that the headline omits.
+func (r *results) bare() string {
+	return r.mainFigures(slices.DeleteFunc(r.distantSystems(), func(s distantSystem) bool { return !s.isBare() }))
+}
+
+func (r *results) mainFigures(systems []distantSystem) string {
 	t := newTable(systemCells(systems, distantSystem.name, "times in ms")...)
 	t.row(systemCells(systems, r.latencyCell("read", "dc3"), "read in the farthest data centre, p50 / p99")...)
 	t.row(systemCells(systems, r.pauseCell("read", "dc1-dc3", "dc3"),
@@ -80,6 +91,8 @@ func (r *results) headline() string {
 	t.row(systemCells(systems, r.pauseCell("read", "dc1", "dc2", "dc3"),
 		"longest read when the leaders' data centre is lost")...)
 	t.row(systemCells(systems, r.latencyCell("write", "dc3"), "write in the farthest data centre, p50")...)
+	t.row(systemCells(systems, r.pauseCell("write", "dc1", "dc2", "dc3"),
+		"longest write when the leaders' data centre is lost")...)
 	t.row(systemCells(systems, distantSystem.linearizable, "reads are linearizable")...)
 	return t.String()
 }
@@ -104,7 +117,6 @@ func (r *results) distances() string {
 func (r *results) pauses() string {
 	systems := r.distantSystems()
 	t := newTable(systemCells(systems, distantSystem.name, "lost", "longest, ms")...)
-	t.row(systemCells(systems, r.pauseCell("write", "dc1", "dc2", "dc3"), "dc1, with the leaders", "write")...)
 	t.row(systemCells(systems, r.pauseCell("read", "dc3", "dc1", "dc2"), "dc3, the farthest", "read")...)
 	t.row(systemCells(systems, r.pauseCell("write", "dc3", "dc1", "dc2"), "dc3, the farthest", "write")...)
 	t.row(systemCells(systems, r.pauseCell("write", "dc1-dc3", "dc3"), "the link between them", "write in dc3")...)

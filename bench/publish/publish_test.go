@@ -92,6 +92,11 @@ func TestRows(t *testing.T) {
 		{"plan", "plan.json", plan, "nine nodes use 0.20 cores", "lacks the workload trace-exact"},
 		{"plan", "plan.json", strings.Replace(plan, "0.2]", "0.9]", 1), "", "not above the idle cost"},
 		{"plan", "plan.json", strings.Replace(plan, "96", "18", 1), "", "must compare 9 nodes, 96 shards"},
+		{"five", "five/services/writes-dc1.json", `{"settings":{"rate_per_s":50},"phases":[{"operations":[
+			{"name":"pointer-create","errors":{"503":2}}]}]}`, "or 50.0 writes", "pointer-create in dc1: 2 requests failed"},
+		{"repair", "repair/repair.json", `[{"name":"a copy","seconds":2,"disk_bytes":4194304}]`, "| 4.00 | 2.00 MiB/s |", ""},
+		{"bare", "distances.json", `{"systems":[{"system":"A"},{"system":"PostgreSQL, standbys"}]}`,
+			"| times in ms | PostgreSQL, standbys |\n", ""},
 		{"costs", "new/run-centres-auto-dc1.json", `{"phases":[{"unsent":4}]}`, "| failed requests | 0 | 4 |", ""},
 	} {
 		r := newResults(fstest.MapFS{test.file: {Data: []byte(test.content)}})

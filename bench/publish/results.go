@@ -27,7 +27,7 @@ func (r *results) tables() map[string]string {
 		"build": r.build(), "headline": r.headline(), "distances": r.distances(), "pauses": r.pauses(),
 		"costs": r.costs(), "peers": r.peers(), "isolation": r.isolation(), "writes": r.writes(),
 		"reference": r.reference(), "reference-reads": r.referenceReads(), "population": r.population(),
-		"faults": r.faults(), "plan": r.plan(),
+		"faults": r.faults(), "plan": r.plan(), "bare": r.bare(), "five": r.five(), "repair": r.repair(),
 	}
 }
 

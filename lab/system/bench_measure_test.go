@@ -20,6 +20,8 @@ func TestScenarioUsageErrors(t *testing.T) {
 		"a cut of the past":     {[]string{"wan", "--cut", "-1s"}, "--cut"},
 		"no binary there":       {[]string{"idle", "--binary", "testdata/nothing"}, "--binary"},
 		"too few to compare":    {[]string{"capacity", "--nodes", "3,2"}, "--nodes"},
+		"no time away":          {[]string{"repair", "--away", "0s"}, "--away"},
+		"a copy that stands":    {[]string{"repair", "--copy-rate", "32,0"}, "--copy-rate"},
 		"too many shards":       {[]string{"idle", "--shards", "1000"}, "--shards"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -101,7 +101,7 @@ func TestBenchOnAStrictNode(t *testing.T) {
 	// A short mix may miss an operation, so these cover each caller and protocol.
 	for _, workload := range []string{
 		"booking-make", "death-register", "quality-list", "mailbox-look", "summary-upload", "pointer-search",
-		"mailbox-list", "event-delay", "event-collect",
+		"mailbox-list", "event-delay", "event-collect", "pointer-create", "prescription-nominated",
 		"reads --client grpc", "compare-and-set --client unary", "bulk --client stream --batch 4",
 	} {
 		n.command(t, 0, " 0 failed", n.run+" --measure 1ns --workload "+workload)

@@ -78,7 +78,7 @@ func (b *isolationBench) separate(ctx context.Context) error {
 	wait := adaptTime
 	if b.fault != nil {
 		wait = remeasureTime
-		if err := b.gatherLeaders(ctx); err != nil {
+		if err := b.lab.GatherLeaders(ctx, faultyCentre); err != nil {
 			return err
 		}
 	}

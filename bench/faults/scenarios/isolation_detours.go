@@ -4,18 +4,13 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"net/http"
-	"slices"
-
-	"golang.org/x/sync/errgroup"
 
 	"vertebra/api/client"
 	"vertebra/bench/call"
 	"vertebra/bench/faults"
 	measured "vertebra/bench/outcome"
 	"vertebra/bench/profile"
-	"vertebra/cluster/placement"
 	"vertebra/lab/wan"
 )
 
@@ -119,28 +114,6 @@ func (b *isolationBench) signIn(ctx context.Context) (http.Header, error) {
 	}
 	token, err := sessions.Token(ctx, call.Worker)
 	return http.Header{"Authorization": {"Bearer " + token}, "Nhsd-Session-Urid": {profile.RoleID}}, err
-}
-
-// gatherLeaders transfers every leadership to dc1, which is quicker than waiting for the planner.
-func (b *isolationBench) gatherLeaders(ctx context.Context) error {
-	status, err := b.lab.Status(ctx)
-	if err != nil {
-		return err
-	}
-	var transfers errgroup.Group
-	for _, s := range status.Shards {
-		at := slices.IndexFunc(b.lab.Nodes, func(n *faults.Node) bool {
-			votes := func(r placement.ReplicaStatus) bool { return r.Node == n.ID && r.Role == placement.Voter }
-			return n.DataCentre == faultyCentre && slices.ContainsFunc(s.Replicas, votes)
-		})
-		if at < 0 {
-			return fmt.Errorf("shard %d has no voter in %s", s.ID, faultyCentre)
-		}
-		transfers.Go(func() error {
-			return b.lab.Command(ctx, fmt.Sprintf("shards/%d/transfer", s.ID), map[string]string{"to": b.lab.Nodes[at].ID})
-		})
-	}
-	return transfers.Wait()
 }
 
 // detourFigures returns what the healthy node's clients saw.

@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"hash"
 	"io"
@@ -30,6 +31,8 @@ type MailboxRun struct {
 	// If Kill is set, the leader of the mailbox's shard is killed halfway through the middle chunk, and restarted a
 	// second later.
 	Kill bool
+	// If Across is set, the nodes are in three data centres, and all requests go to the one farthest from the leaders.
+	Across bool
 }
 
 // MailboxResult is the result of [Mailbox].
@@ -63,17 +66,32 @@ const (
 	smallEvery              = 20 * time.Millisecond
 	// chunkTries is the maximum number of attempts per chunk.
 	chunkTries = 20
+	// A distant message takes a quarter of a second, so a p99 needs several senders and a longer baseline.
+	distantSenders, distantBaseline = 8, 20 * time.Second
+	nearBaseline                    = 3 * time.Second
+	// farthestNode is the index of the first node in dc3.
+	farthestNode = 2
 )
 
 // Mailbox sends one large message through a cluster, downloads it and compares.
 func Mailbox(ctx context.Context, c faults.Config, r MailboxRun) (result MailboxResult, err error) {
+	if r.Across {
+		c.Centres = len(dataCentres)
+	}
 	err = faults.WithLab(ctx, c, "mailbox", func(l *faults.Lab) (err error) {
 		for _, id := range []string{bigSender, bigRecipient, smallRecipient} {
 			if err := l.CreateMailbox(ctx, mailboxOf(id)); err != nil {
 				return err
 			}
 		}
-		if err := faults.Sleep(ctx, 2*time.Second); err != nil { // until every node knows the mailboxes
+		wait := 2 * time.Second // until every node knows the mailboxes
+		if r.Across {
+			wait = remeasureTime
+			if err := errors.Join(l.GatherLeaders(ctx, dataCentres[0]), l.SetLinks(ThreeCentres())); err != nil {
+				return err
+			}
+		}
+		if err := faults.Sleep(ctx, wait); err != nil {
 			return err
 		}
 		b := &mailboxBench{lab: l, run: r, client: &http.Client{Timeout: 5 * time.Minute}}
@@ -107,7 +125,11 @@ func (b *mailboxBench) do(ctx context.Context) (MailboxResult, error) {
 			}
 		}
 	})
-	b.result.Before, _ = b.small(ctx, 3*time.Second)
+	baseline := nearBaseline
+	if b.run.Across {
+		baseline = distantBaseline
+	}
+	b.result.Before, _ = b.small(ctx, baseline)
 	b.lab.Config.Logf("sending %d chunks", b.result.Chunks)
 
 	sending, sent := context.WithCancel(ctx)
@@ -179,7 +201,7 @@ func (b *mailboxBench) sendChunk(ctx context.Context, id string, n int, size int
 		if id != "" {
 			path += "/" + id + "/" + strconv.Itoa(n)
 		}
-		got, err := b.post(ctx, b.lab.RunningNode(n+try), path, bigRecipient, fmt.Sprintf("%d:%d", n, b.result.Chunks), body, size)
+		got, err := b.post(ctx, b.node(n+try), path, bigRecipient, fmt.Sprintf("%d:%d", n, b.result.Chunks), body, size)
 		if err == nil {
 			return got, nil
 		}
@@ -241,13 +263,42 @@ func (b *mailboxBench) ask(request *http.Request, mailbox string) (*http.Respons
 	return b.client.Do(request)
 }
 
-// small sends small messages sequentially for the given time, and returns their sorted latencies.
+// node returns the node that gets a client's kth request.
+func (b *mailboxBench) node(k int) *faults.Node {
+	if b.run.Across {
+		k = farthestNode
+	}
+	return b.lab.RunningNode(k)
+}
+
+// small sends small messages for the given time, and returns their sorted latencies.
 func (b *mailboxBench) small(ctx context.Context, long time.Duration) (times []time.Duration, failed int) {
 	ctx, cancel := context.WithTimeout(ctx, long)
 	defer cancel()
+	senders := 1
+	if b.run.Across {
+		senders = distantSenders
+	}
+	var mu sync.Mutex // guards the results
+	var sending sync.WaitGroup
+	for range senders {
+		sending.Go(func() {
+			own, ownFailed := b.sendSmall(ctx)
+			mu.Lock()
+			defer mu.Unlock()
+			times, failed = append(times, own...), failed+ownFailed
+		})
+	}
+	sending.Wait()
+	slices.Sort(times)
+	return times, failed
+}
+
+// sendSmall sends one small message after another until ctx is done, and returns their latencies.
+func (b *mailboxBench) sendSmall(ctx context.Context) (times []time.Duration, failed int) {
 	for k := 0; faults.Sleep(ctx, smallEvery) == nil; k++ {
 		began := time.Now()
-		_, err := b.post(ctx, b.lab.RunningNode(k), bigSender+"/outbox", smallRecipient, "", bytes.NewReader([]byte("small")), 5)
+		_, err := b.post(ctx, b.node(k), bigSender+"/outbox", smallRecipient, "", bytes.NewReader([]byte("small")), 5)
 		switch {
 		case ctx.Err() != nil:
 		case err != nil:
@@ -256,7 +307,6 @@ func (b *mailboxBench) small(ctx context.Context, long time.Duration) (times []t
 			times = append(times, time.Since(began))
 		}
 	}
-	slices.Sort(times)
 	return times, failed
 }
 
@@ -272,7 +322,7 @@ func (b *mailboxBench) download(ctx context.Context, id string) (string, error) 
 }
 
 func (b *mailboxBench) downloadChunk(ctx context.Context, id string, n int, into hash.Hash) error {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, fmt.Sprintf("http://%s/messageexchange/%s/inbox/%s/%d", b.lab.RunningNode(n).HTTP, bigRecipient, id, n), nil)
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, fmt.Sprintf("http://%s/messageexchange/%s/inbox/%s/%d", b.node(n).HTTP, bigRecipient, id, n), nil)
 	if err != nil {
 		return err
 	}

@@ -95,6 +95,9 @@ type scenarioSettings struct {
 	Patience      time.Duration `koanf:"patience"`
 	Each          time.Duration `koanf:"each"`
 	Cut           time.Duration `koanf:"cut"`
+	Away          time.Duration `koanf:"away"`
+	Share         float64       `koanf:"capacity-share"`
+	CopyRates     []int         `koanf:"copy-rate"`
 }
 
 // scenarioCommand returns the command that runs a scenario.

@@ -117,6 +117,7 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 a check failed.`,
 			},
 		},
 		isolationScenario(atLeastASecond, oldBinary),
+		repairScenario(oldBinary),
 		{
 			name: "failover", section: clusterMeasurements,
 			short: "Measure how long writes are unavailable after a leader fails", nodes: 3, voters: 3,
@@ -235,18 +236,24 @@ halfway, and the interrupted chunk is resent. Small messages are timed concurren
 each process's peak resident set. The test needs disk space of about fifteen times the message
 size.
 
+With --across-centres the nodes are in three data centres with one-way delays of 10, 20 and
+35 ms. The leaders are in dc1, and all requests go to dc3.
+
 Exit status: 0 success, 1 error, 2 invalid usage, 3 the download differs.`,
 			flags: func(f *pflag.FlagSet) {
 				f.Int64("mib", 2048, "message size in MiB")
 				f.Int64("chunk-mib", 100, "chunk size in MiB, up to 100")
 				f.Bool("kill", true, "kill the leader halfway through the upload")
+				f.Bool("across-centres", false, "upload from the farthest of three simulated data centres")
 			},
 			check: func(s *scenarioSettings, f *cli.SettingErrors) {
 				f.Check(s.Chunk >= 1 && s.Chunk <= 100, "chunk-mib", "%d is not between 1 and 100", s.Chunk)
 				f.Check(s.MiB >= 1 && s.MiB <= 100<<10, "mib", "%d is not between 1 and 102400", s.MiB)
 			},
 			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Report, error) {
-				return scenarios.Mailbox(ctx, c, scenarios.MailboxRun{Bytes: s.MiB << 20, ChunkBytes: s.Chunk << 20, Kill: s.Kill})
+				return scenarios.Mailbox(ctx, c, scenarios.MailboxRun{
+					Bytes: s.MiB << 20, ChunkBytes: s.Chunk << 20, Kill: s.Kill, Across: s.Across,
+				})
 			},
 		},
 		{

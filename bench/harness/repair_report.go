@@ -1,0 +1,133 @@
+package harness
+
+import (
+	"fmt"
+	"io"
+	"strings"
+
+	"vertebra/bench/outcome"
+	"vertebra/bench/page"
+)
+
+// The names of the steps of [Repair].
+const (
+	stepUsual       = "all nodes are up"
+	stepPlainCopy   = "a plain copy of its files"
+	stepAway        = "a node is away"
+	stepCatchUp     = "it catches up"
+	stepReplacement = "it is replaced"
+)
+
+// RepairStep holds the measurements of one step. Figures that do not apply to it are zero.
+type RepairStep struct {
+	// Program is "old" or "new" if two programs are compared.
+	Program string  `json:"program,omitempty"`
+	Name    string  `json:"name"`
+	Seconds float64 `json:"seconds"`
+	// CopyRate is the nodes' setting, in MiB a second.
+	CopyRate int `json:"copy_rate,omitempty"`
+	// ReceivedBytes is what the node received from the others. Releases before 0.9 do not report it.
+	ReceivedBytes int64 `json:"received_bytes,omitempty"`
+	// DiskBytes is the size of the node's store, without its raft log and search index.
+	DiskBytes int64 `json:"disk_bytes,omitempty"`
+	// Missed counts the requests that the cluster served while the node was away.
+	Missed int64 `json:"missed_requests,omitempty"`
+	// Copied means that the node received a snapshot of at least one shard.
+	Copied  bool           `json:"copied,omitempty"`
+	Clients *outcome.Phase `json:"clients,omitempty"`
+}
+
+// title describes the step for its row.
+func (s RepairStep) title() string {
+	title := s.Name
+	switch {
+	case s.Name == stepReplacement:
+		title += fmt.Sprintf(", at a `copy-rate` of %d", s.CopyRate)
+	case s.Name == stepCatchUp && s.Copied:
+		title += " with a copy"
+	case s.Name == stepCatchUp:
+		title += " from the log"
+	}
+	if s.Program != "" {
+		return s.Program + ": " + title
+	}
+	return title
+}
+
+const mebibyte = 1 << 20
+
+// pace describes how quickly the step restored data.
+func (s RepairStep) pace() string {
+	switch {
+	case s.DiskBytes > 0:
+		return page.Figure(float64(s.DiskBytes)/mebibyte/s.Seconds) + " MiB/s"
+	case s.Missed > 0:
+		return page.Figure(float64(s.Missed)/s.Seconds) + " missed requests/s"
+	}
+	return "-"
+}
+
+// clientCells returns the cells for the clients' p99 of reads and of writes, and for their failures.
+func (s RepairStep) clientCells() []string {
+	if s.Clients == nil {
+		return []string{"-", "-", "-"}
+	}
+	reads, writes := outcome.NewHistogram(), outcome.NewHistogram()
+	for _, o := range s.Clients.Operations {
+		switch o.Kind {
+		case outcome.KindRead:
+			reads.Add(o.Latency)
+		case outcome.KindWrite:
+			writes.Add(o.Latency)
+		}
+	}
+	tail := func(h outcome.Histogram) string {
+		if !h.Supports(99) {
+			return "too few"
+		}
+		return page.Figure(h.At(99).Seconds() * 1000)
+	}
+	return []string{tail(reads), tail(writes), fmt.Sprint(failures(*s.Clients))}
+}
+
+// RepairResults holds the steps of [Repair], in order.
+type RepairResults []RepairStep
+
+// Wrong describes the requests that failed or could not be sent, or returns "" if there are none.
+func (all RepairResults) Wrong() string {
+	var steps []string
+	for _, s := range all {
+		if s.Clients == nil {
+			continue
+		}
+		if failed := failures(*s.Clients); failed > 0 {
+			steps = append(steps, fmt.Sprintf("%d in the step %q", failed, s.title()))
+		}
+	}
+	if len(steps) == 0 {
+		return ""
+	}
+	return "requests failed or could not be sent: " + strings.Join(steps, ", ")
+}
+
+// WriteText writes a Markdown table.
+func (all RepairResults) WriteText(w io.Writer) error {
+	var b strings.Builder
+	if len(all) > 0 && all[0].Clients != nil {
+		fmt.Fprintf(&b, "The clients send %s requests a second.\n\n", page.Figure(all[0].Clients.Rate))
+	}
+	b.WriteString("| step | seconds | received, MiB | on disk, MiB | pace | read p99, ms | write p99, ms | failed |\n")
+	b.WriteString("|---|---|---|---|---|---|---|---|\n")
+	size := func(bytes int64) string {
+		if bytes == 0 {
+			return "-"
+		}
+		return page.Figure(float64(bytes) / mebibyte)
+	}
+	for _, s := range all {
+		cells := []string{s.title(), page.Figure(s.Seconds), size(s.ReceivedBytes), size(s.DiskBytes), s.pace()}
+		fmt.Fprintf(&b, "| %s |\n", strings.Join(append(cells, s.clientCells()...), " | "))
+	}
+	_, err := io.WriteString(w, b.String())
+	return err
+}

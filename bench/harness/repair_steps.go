@@ -1,0 +1,189 @@
+package harness
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"vertebra/bench/faults"
+	"vertebra/bench/meter"
+	"vertebra/storage"
+)
+
+const (
+	// longestCalibration limits the closed loop that measures the capacity.
+	longestCalibration = 15 * time.Second
+	// longestWindow is the longest maintenance window that a cluster accepts.
+	longestWindow = 72 * time.Hour
+	// readyPoll is the precision of a recovery's duration.
+	readyPoll = 50 * time.Millisecond
+)
+
+// add appends a step to the results.
+func (r *repairRun) add(step RepairStep) {
+	step.Program = r.program
+	r.results = append(r.results, step)
+	r.Plan.OnProgress(fmt.Sprintf("%s: %.1f s", step.title(), step.Seconds))
+}
+
+// measureUsual measures the clients while all nodes are up. The first call also chooses their rate.
+func (r *repairRun) measureUsual(ctx context.Context) (err error) {
+	if r.rate == 0 {
+		r.rate, err = r.stage.Calibrate(ctx, r.Share, min(r.Plan.Measure, longestCalibration))
+		if err != nil {
+			return err
+		}
+		if err := r.rest(ctx); err != nil {
+			return err
+		}
+	}
+	clients, err := r.stage.RunPhase(ctx, stepUsual, r.rate)
+	if err != nil {
+		return err
+	}
+	r.add(RepairStep{Name: stepUsual, Seconds: clients.Seconds, Clients: &clients})
+	return nil
+}
+
+// measureAbsence stops the node, copies its files, and lets it return after it has missed the clients' writes.
+func (r *repairRun) measureAbsence(ctx context.Context) error {
+	if err := r.lab.SetCopyRate(ctx, r.CopyRates[0]); err != nil {
+		return err
+	}
+	if err := r.setMaintenance(ctx, longestWindow); err != nil {
+		return err
+	}
+	if err := r.node.Stop(); err != nil {
+		return err
+	}
+	began := time.Now()
+	copied, err := copyPlainly(r.statePath(), filepath.Join(r.lab.Dir, "plain-copy"))
+	if err != nil {
+		return err
+	}
+	r.add(RepairStep{Name: stepPlainCopy, Seconds: time.Since(began).Seconds(), DiskBytes: copied})
+
+	away, err := r.stage.runInterval(ctx, interval{names: []string{stepAway}, rate: r.rate, length: r.Away})
+	if err != nil {
+		return err
+	}
+	r.add(RepairStep{Name: stepAway, Seconds: away.Seconds, Clients: &away})
+	step, err := r.recoverNode(ctx, stepCatchUp)
+	if err != nil {
+		return err
+	}
+	step.Missed = away.Successes()
+	r.add(step)
+	return r.setMaintenance(ctx, 0)
+}
+
+// setMaintenance opens or closes the window in which the cluster does not replace an absent node.
+func (r *repairRun) setMaintenance(ctx context.Context, window time.Duration) error {
+	return r.lab.Command(ctx, "maintenance", map[string]string{"duration": window.String()})
+}
+
+// measureReplacement restarts the node without its data, as after the loss of its disk.
+func (r *repairRun) measureReplacement(ctx context.Context, copyRate int) error {
+	if err := r.rest(ctx); err != nil {
+		return err
+	}
+	if err := r.lab.SetCopyRate(ctx, copyRate); err != nil {
+		return err
+	}
+	if err := r.node.Stop(); err != nil {
+		return err
+	}
+	if err := os.RemoveAll(r.node.DataPath()); err != nil {
+		return err
+	}
+	// The warm-up also tells the nodes that requests are arriving, so that the copy keeps to its share from the start.
+	warmUp := interval{names: []string{"warm-up"}, rate: r.rate, length: r.Plan.WarmUp}
+	if _, err := r.stage.runInterval(ctx, warmUp); err != nil {
+		return err
+	}
+	step, err := r.recoverNode(ctx, stepReplacement)
+	if err != nil {
+		return err
+	}
+	step.CopyRate, step.DiskBytes = copyRate, meter.DirSize(r.statePath())
+	r.add(step)
+	return nil
+}
+
+func (r *repairRun) statePath() string { return filepath.Join(r.node.DataPath(), storage.StateDir) }
+
+// recoverNode starts the node, and measures the clients until it is ready. It then votes in all of its shards again.
+func (r *repairRun) recoverNode(ctx context.Context, name string) (RepairStep, error) {
+	step := RepairStep{Name: name}
+	recovering, cancel := context.WithTimeout(ctx, r.Timeout)
+	defer cancel()
+	began := time.Now()
+	if err := r.node.Start(); err != nil {
+		return step, err
+	}
+	recovered := make(chan error, 1)
+	go func() {
+		defer cancel()
+		err := r.awaitReady(recovering)
+		step.Seconds = time.Since(began).Seconds()
+		recovered <- err
+	}()
+	clients, err := r.stage.runInterval(ctx, interval{names: []string{name}, rate: r.rate, length: r.Timeout, until: recovering})
+	cancel()
+	if err := errors.Join(err, <-recovered); err != nil {
+		return step, err
+	}
+	step.Clients = &clients
+	metrics, err := meter.ReadMetrics(ctx, r.node.Admin)
+	step.ReceivedBytes = int64(metrics.Sum("vertebra_transport_received_bytes_total"))
+	step.Copied = metrics.Sum("vertebra_cluster_snapshot_pulled_bytes") > 0
+	return step, err
+}
+
+func (r *repairRun) awaitReady(ctx context.Context) error {
+	for !r.node.Ready(ctx) {
+		if r.node.ProcessID() == 0 {
+			return fmt.Errorf("harness: %s has exited", r.node.ID)
+		}
+		if err := faults.Sleep(ctx, readyPoll); err != nil {
+			return fmt.Errorf("harness: %s has not recovered: %w", r.node.ID, err)
+		}
+	}
+	return nil
+}
+
+// copyPlainly copies and syncs every file below a directory, one at a time, and returns their size. All copies go to
+// the one file at scratch, which it deletes.
+func copyPlainly(dir, scratch string) (copied int64, err error) {
+	to, err := os.Create(scratch)
+	if err != nil {
+		return 0, err
+	}
+	defer func() { err = errors.Join(err, to.Close(), os.Remove(scratch)) }()
+	err = filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		if !entry.Type().IsRegular() {
+			return nil
+		}
+		from, err := os.Open(path)
+		if err != nil {
+			return err
+		}
+		defer from.Close()
+		// Hiding both files' types keeps the file system from sharing their blocks instead of copying them.
+		n, err := io.Copy(struct{ io.Writer }{to}, struct{ io.Reader }{from})
+		copied += n
+		if err != nil {
+			return err
+		}
+		return to.Sync()
+	})
+	return copied, err
+}
