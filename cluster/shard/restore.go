@@ -9,7 +9,9 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"time"
 
+	"vertebra/cluster/background"
 	"vertebra/cluster/transfer"
 	"vertebra/consensus/transport"
 	"vertebra/storage"
@@ -77,6 +79,9 @@ func (r *Replica) pull(atLeast uint64) (*storage.Importer, storage.Manifest, err
 		Shard: storage.ShardID(r.ID), MinIndex: atLeast, Clock: r.Clock.Base, Logger: r.Host.Log,
 		Cores: r.Host.Workers.Scheduler.CopyCores, HasRoom: func() bool { return !r.Host.Disk.IsReadOnly() },
 		HasAlternative: from.hasAlternative,
+		Spend: func(ctx context.Context, worked time.Duration) error {
+			return r.Host.Workers.Scheduler.Spend(ctx, background.Copy, worked)
+		},
 	}, func(p transfer.Progress) {
 		from.recordProgress(p)
 		gauge.Set(float64(p.Bytes))

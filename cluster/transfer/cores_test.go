@@ -132,3 +132,24 @@ func TestReceiverDeletesItsPartsWhenShortOfSpace(t *testing.T) {
 		t.Errorf("the pull returned %v and left %v", err, left)
 	}
 }
+
+// A receiver's checks wait for their share, like a source's scans.
+func TestAReceiverPaysForEachPart(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		from, to := spreadReplica(t), newReplica(t, 0)
+		d := &pipeDialer{peer: "n2", source: newSource(t, from, func(*SourceConfig) {})}
+		request := quick()
+		request.Spend = func(context.Context, time.Duration) error {
+			time.Sleep(time.Second)
+			return nil
+		}
+		began := time.Now()
+		i, m, err := Pull(t.Context(), d.dial, to.store, request, nil)
+		must(t, err)
+		if took, least := time.Since(began), time.Duration(len(m.Parts)-1)*time.Second; took < least || least == 0 {
+			t.Errorf("%d parts took %v", len(m.Parts), took)
+		}
+		equalAt(t, from.shard, i, m)
+		d.all.Wait()
+	})
+}

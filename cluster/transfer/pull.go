@@ -22,6 +22,8 @@ type PullRequest struct {
 
 	// If set, Cores returns the number of parts that may be checked at once. It is called for each connection.
 	Cores func() int
+	// If set, Spend is called with the time that a part took to check, and waits until the next may be checked.
+	Spend func(ctx context.Context, worked time.Duration) error
 	// If set, HasRoom reports whether the disk can spare the space for another part. If it cannot, the pull fails as
 	// on a full disk.
 	HasRoom func() bool

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"time"
 
 	"vertebra/consensus/pacing"
 	"vertebra/storage"
@@ -160,10 +161,15 @@ func (r *receiveSession) checkParts(ctx context.Context) {
 	for {
 		select {
 		case received := <-r.parts:
+			began := time.Now()
 			part, err := r.importer.Check(received.number, received.content)
+			worked := time.Since(began)
 			select {
 			case r.checked <- checkedPart{part, len(received.content), err}:
 			case <-ctx.Done():
+			}
+			if r.request.Spend != nil {
+				_ = r.request.Spend(ctx, worked) // fails only once ctx is done
 			}
 		case <-ctx.Done():
 			return
