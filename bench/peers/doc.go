@@ -26,5 +26,6 @@
 //
 // The command centres runs one system at a time, with a member and clients in each of three simulated data centres. It
 // prints its method, the latencies in each data centre, and the pauses after the loss of one, as Markdown. The type
-// centresRun outlines the measurement.
+// centresRun outlines the measurement. The system "postgres-standbys-http" has a handler in each data centre, which
+// reads locally and sends its audit entries to the primary afterwards.
 package main
