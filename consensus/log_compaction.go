@@ -28,6 +28,9 @@ type compactor struct {
 
 	mu             sync.Mutex
 	entries, bytes uint64 // since the last compaction
+	// fitsFrom is the first entry that was within Limits.TrailingBytes when the log was last measured, or 0 if all were.
+	fitsFrom uint64
+	measured bool
 }
 
 // copyRecheck is the interval at which a log that is retained for another member is reconsidered.
@@ -55,14 +58,16 @@ func signal(to chan<- struct{}) {
 func (c *compactor) compactWhenDue() {
 	for {
 		var recheck <-chan time.Time
-		if first, _ := c.logs.FirstIndex(); c.config.KeepForAbsent != nil && first > 0 && first <= c.unneeded() {
+		if c.config.KeepForAbsent != nil && c.mayRetain() {
 			recheck = c.config.Clock.After(copyRecheck)
 		}
 		select {
 		case <-c.due:
 			c.compact()
 		case <-recheck:
-			c.release()
+			if err := c.release(); err != nil && c.ctx.Err() == nil {
+				c.config.Logger.Info("log compaction failed; will retry", "error", err)
+			}
 		case <-c.ctx.Done():
 			return
 		}
@@ -72,17 +77,55 @@ func (c *compactor) compactWhenDue() {
 // unneeded returns the index through which the last compaction would have deleted the log if nothing had retained it.
 func (c *compactor) unneeded() uint64 {
 	snapshot := c.logs.compactable()
-	return snapshot - min(snapshot, c.config.Limits.TrailingEntries+1)
+	through := snapshot - min(snapshot, c.config.Limits.TrailingEntries+1)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.fitsFrom > 0 {
+		through = max(through, min(c.fitsFrom, snapshot)-min(snapshot, 1))
+	}
+	return through
+}
+
+// mayRetain reports whether the log may have entries that the last compaction kept only because they were asked for.
+// After a restart, that is unknown until the log has been measured.
+func (c *compactor) mayRetain() bool {
+	first, _ := c.logs.FirstIndex()
+	if first == 0 || first >= c.logs.compactable() {
+		return false
+	}
+	return !c.isMeasured() || first <= c.unneeded()
+}
+
+func (c *compactor) isMeasured() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.measured
+}
+
+// measureTrailing returns the first entry that is within the limit on trailing bytes, or 0 if all are. It reads no
+// entry before from.
+func (c *compactor) measureTrailing(from uint64, limits Limits) (uint64, error) {
+	if err := c.logs.measure(from, limits.TrailingBytes); err != nil {
+		return 0, err
+	}
+	fitsFrom := c.logs.fitting(limits.TrailingBytes)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.fitsFrom, c.measured = fitsFrom, true
+	return fitsFrom, nil
 }
 
 // release deletes the entries that the last compaction retained and that are no longer asked for.
-func (c *compactor) release() {
-	if c.isHeld() {
-		return
+func (c *compactor) release() error {
+	if !c.isMeasured() {
+		if _, err := c.measureTrailing(c.unneeded(), c.config.sharedLimits()); err != nil {
+			return err
+		}
 	}
-	if err := c.logs.compact(c.unneeded()); err != nil && c.ctx.Err() == nil {
-		c.config.Logger.Info("log compaction failed; will retry", "error", err)
+	if !c.mayRetain() || c.isHeld() {
+		return nil
 	}
+	return c.logs.compact(c.unneeded())
 }
 
 // compact takes a snapshot. After a failure, the next attempt is due after half the usual growth.
@@ -118,12 +161,16 @@ func (c *compactor) Snapshot() error {
 	c.entries, c.bytes = 0, 0
 	c.mu.Unlock()
 	limits, last := c.config.sharedLimits(), c.LastIndex()
-	if err := c.measure(limits, last); err != nil {
+	from, err := c.measureTrailing(last-min(last, limits.TrailingEntries), limits)
+	if err == nil {
+		err = c.measureRetained(limits, last)
+	}
+	if err != nil {
 		return fmt.Errorf("consensus: measuring the log: %w", err)
 	}
 	settings := c.raft.ReloadableConfig()
 	settings.TrailingLogs = limits.TrailingEntries
-	if from := c.logs.fitting(limits.TrailingBytes); from > 0 {
+	if from > 0 {
 		settings.TrailingLogs = min(settings.TrailingLogs, max(last+1, from)-from)
 	}
 	if err := c.raft.ReloadConfig(settings); err != nil {
@@ -135,9 +182,8 @@ func (c *compactor) Snapshot() error {
 	return nil
 }
 
-// measure makes sure that the sizes are known of all entries that a compaction may keep within a limit.
-func (c *compactor) measure(limits Limits, last uint64) error {
-	err := c.logs.measure(last-min(last, limits.TrailingEntries), limits.TrailingBytes)
+// measureRetained makes sure that the sizes are known of all entries that a compaction may retain within a limit.
+func (c *compactor) measureRetained(limits Limits, last uint64) (err error) {
 	for _, needs := range []func() uint64{c.config.KeepFrom, c.config.KeepForArchive} {
 		if needs == nil || err != nil {
 			continue

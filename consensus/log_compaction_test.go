@@ -138,6 +138,37 @@ func TestLogIsRetainedForACopyUntilReleased(t *testing.T) {
 	})
 }
 
+// The log that was kept for an absent member may end in entries that exceed the trailing bytes.
+func TestReleasedLogIsLimitedByItsSize(t *testing.T) {
+	for _, restarts := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			log, state := newMemoryLog(), &ledger{}
+			config := loneConfig(log, state)
+			config.Machine = indexOnly{state}
+			config.Limits = Limits{TrailingBytes: 700_000, SnapshotBytes: 3_900_000}
+			var keepFrom atomic.Uint64
+			keepFrom.Store(1)
+			config.KeepForAbsent = keepFrom.Load
+			g := openLone(t, config)
+			proposeSized(t, g, 20, 200_000)
+			time.Sleep(time.Second) // the last entry has made a compaction due
+			if restarts {
+				must(t, g.Close(t.Context()))
+				openLone(t, config)
+			}
+			time.Sleep(2 * copyRecheck)
+			if first, _, _ := log.Bounds(); first != 1 {
+				t.Errorf("during the absence, the log begins at %d", first)
+			}
+			keepFrom.Store(0)
+			time.Sleep(2 * copyRecheck)
+			if first, last, _ := log.Bounds(); last-first+1 > 6 {
+				t.Errorf("after the absence, the log has %d to %d; restarted: %v", first, last, restarts)
+			}
+		})
+	}
+}
+
 // A group's share of the node's log follows the number of groups while it runs.
 func TestLogBudgetFollowsTheNodesGroups(t *testing.T) {
 	var groups atomic.Int64
