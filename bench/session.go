@@ -77,7 +77,8 @@ func dialGRPC(t Target, opts ...grpc.DialOption) (c *grpcConn, err error) {
 	}
 	c = &grpcConn{target: t}
 	opts = append(opts, grpc.WithTransportCredentials(transport), grpc.WithNoProxy(), grpc.WithUnaryInterceptor(c.invoke),
-		grpc.WithContextDialer(new(dial.Dialer).DialTCP), grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxResponseBytes)))
+		grpc.WithContextDialer(new(dial.Dialer).DialTCP),
+		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxResponseBytes)))
 	if c.conn, err = grpc.NewClient("passthrough:///"+t.GRPC, opts...); err != nil {
 		return nil, fmt.Errorf("bench: %s: %w", t.GRPC, err)
 	}

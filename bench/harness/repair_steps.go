@@ -133,7 +133,8 @@ func (r *repairRun) recoverNode(ctx context.Context, name string) (RepairStep, e
 		step.Seconds = time.Since(began).Seconds()
 		recovered <- err
 	}()
-	clients, err := r.stage.runInterval(ctx, interval{names: []string{name}, rate: r.rate, length: r.Timeout, until: recovering})
+	meanwhile := interval{names: []string{name}, rate: r.rate, length: r.Timeout, until: recovering}
+	clients, err := r.stage.runInterval(ctx, meanwhile)
 	cancel()
 	if err := errors.Join(err, <-recovered); err != nil {
 		return step, err

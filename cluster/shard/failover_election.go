@@ -19,7 +19,7 @@ func (w *leaderWatch) elect(ctx context.Context, r *Replica, leader string) {
 	if in.stood[r.Shard] == own.Term || !slices.Contains(voters, r.Server) {
 		return
 	}
-	others := slices.DeleteFunc(slices.Clone(voters), func(voter string) bool { return voter == r.Server || voter == leader })
+	others := slices.DeleteFunc(slices.Clone(voters), func(v string) bool { return v == r.Server || v == leader })
 	b := reach.Ballot{Own: own.voter(true, rankOf(r.Server, r.ID)), Voters: len(voters)}
 	var stands bool
 	switch own.Leader {

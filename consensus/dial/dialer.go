@@ -35,7 +35,7 @@ func (d *Dialer) DialContext(ctx context.Context, network, address string) (net.
 }
 
 // DialTCP is DialContext for TCP, in the form that gRPC takes. gRPC ignores HTTPS_PROXY once it has a dialler, so a
-// client that honours that variable must first ask [IsProxied].
+// client that honours that variable must use this only where no proxy applies.
 func (d *Dialer) DialTCP(ctx context.Context, address string) (net.Conn, error) {
 	return d.DialContext(ctx, "tcp", address)
 }

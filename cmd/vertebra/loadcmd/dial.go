@@ -51,7 +51,7 @@ func (s *Settings) Dial(options ...grpc.DialOption) (*grpc.ClientConn, *diagnosi
 	for _, address := range cli.SplitList(s.GRPC) {
 		addresses = append(addresses, resolver.Address{Addr: address, ServerName: address})
 	}
-	if !slices.ContainsFunc(cli.SplitList(s.GRPC), dial.IsProxied) {
+	if !slices.ContainsFunc(cli.SplitList(s.GRPC), isProxied) {
 		options = append(options, grpc.WithContextDialer(new(dial.Dialer).DialTCP))
 	}
 	nodes := manual.NewBuilderWithScheme("nodes")
