@@ -399,6 +399,14 @@ func TestPace(t *testing.T) {
 		t.Fatalf("told of %d of %d bytes", read, all)
 	}
 	enough := errors.New("enough")
+	part, err := snapshot.Part(0)
+	must(t, err)
+	to := openReplica(t, NewCrashableMemFS())
+	defer to.close(t)
+	_, err = begin(t, snapshot, to.store).Check(0, part, func(int) error { return enough })
+	if !errors.Is(err, enough) || errors.Is(err, ErrPart) {
+		t.Fatalf("an interrupted check ended with %v", err)
+	}
 	snapshot.Pace = func(int) error { return enough }
 	if _, err := snapshot.Part(0); !errors.Is(err, enough) {
 		t.Fatalf("ended with %v", err)

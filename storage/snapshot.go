@@ -144,8 +144,7 @@ func endsPart(key []byte) bool {
 
 // walk calls each for every key in r, throttled by pace unless that is nil.
 func (s *Snapshot) walk(r span, pace func(bytes int) error, each func(pair) error) error {
-	const stride = 256 << 10
-	read := 0
+	steps := strides{pace: pace}
 	for kv, err := range scan(s.db, r) {
 		if err != nil {
 			return err
@@ -153,15 +152,31 @@ func (s *Snapshot) walk(r span, pace func(bytes int) error, each func(pair) erro
 		if err := each(kv); err != nil {
 			return err
 		}
-		if read += len(kv.key) + len(kv.value); read < stride || pace == nil {
-			continue
-		}
-		if err := pace(read); err != nil {
+		if err := steps.advance(kv); err != nil {
 			return err
 		}
-		read = 0
 	}
 	return nil
+}
+
+// strideBytes is how much of a snapshot is read between two calls of a pace function.
+const strideBytes = 256 << 10
+
+// strides calls pace, unless that is nil, after each stride of a scan.
+type strides struct {
+	pace func(bytes int) error
+	read int
+}
+
+// advance counts a key and its value, and returns the error of pace if they end a stride.
+func (s *strides) advance(kv pair) error {
+	s.read += len(kv.key) + len(kv.value)
+	if s.read < strideBytes || s.pace == nil {
+		return nil
+	}
+	read := s.read
+	s.read = 0
+	return s.pace(read)
 }
 
 // Part builds the given part for [Importer.Add]. It is an sstable followed by a checksum, and is owned by the caller.

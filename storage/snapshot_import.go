@@ -158,7 +158,7 @@ func (i *Importer) Missing() (parts []int) {
 // Add verifies and stores a part. It returns [ErrPart] if the part does not match the manifest, in which case the
 // caller should fetch it again. Adding a part twice has no effect.
 func (i *Importer) Add(number int, part []byte) error {
-	checked, err := i.Check(number, part)
+	checked, err := i.Check(number, part, nil)
 	if err != nil {
 		return err
 	}
@@ -171,8 +171,9 @@ type CheckedPart struct {
 	table  []byte
 }
 
-// Check is the first half of Add, which only computes. The result refers to part.
-func (i *Importer) Check(number int, part []byte) (CheckedPart, error) {
+// Check is the first half of Add, which only computes. The result refers to part. If pace is not nil, Check calls it
+// after each stride, and returns its error as it is.
+func (i *Importer) Check(number int, part []byte, pace func(bytes int) error) (CheckedPart, error) {
 	if number < 0 || number >= len(i.manifest.Parts) {
 		return CheckedPart{}, fmt.Errorf("%w: %d of %d", ErrPart, number, len(i.manifest.Parts))
 	}
@@ -180,7 +181,7 @@ func (i *Importer) Check(number int, part []byte) (CheckedPart, error) {
 	if err != nil {
 		return CheckedPart{}, err
 	}
-	if err := checkTable(i.store, table, &i.manifest, &i.manifest.Parts[number]); err != nil {
+	if err := checkTable(i.store, table, &i.manifest, &i.manifest.Parts[number], pace); err != nil {
 		return CheckedPart{}, err
 	}
 	return CheckedPart{number, table}, nil

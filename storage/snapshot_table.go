@@ -92,7 +92,7 @@ func stripChecksum(part []byte) ([]byte, error) {
 
 // checkTable validates a received part against the manifest: its block checksums, its contents, the extent of its range
 // deletion, and its log indexes.
-func checkTable(s *Store, table []byte, m *Manifest, part *PartInfo) (err error) {
+func checkTable(s *Store, table []byte, m *Manifest, part *PartInfo, pace func(bytes int) error) (err error) {
 	r, err := sstable.NewMemReader(table, s.tables.MakeReaderOptions())
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrPart, err)
@@ -108,13 +108,19 @@ func checkTable(s *Store, table []byte, m *Manifest, part *PartInfo) (err error)
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrPart, err)
 	}
-	sum := newPartSum()
+	sum, steps := newPartSum(), strides{pace: pace}
 	for kv := it.First(); kv != nil && err == nil; kv = it.Next() {
 		var value []byte
-		if value, _, err = kv.Value(nil); err == nil {
-			sum.add(pair{key: kv.K.UserKey, value: value})
-			err = m.checkPair(part, pair{key: kv.K.UserKey, value: value})
+		value, _, err = kv.Value(nil)
+		if err != nil {
+			break
 		}
+		stored := pair{key: kv.K.UserKey, value: value}
+		if err := steps.advance(stored); err != nil {
+			return errors.Join(err, it.Close())
+		}
+		sum.add(stored)
+		err = m.checkPair(part, stored)
 	}
 	if err := errors.Join(err, it.Close()); err != nil {
 		return fmt.Errorf("%w: %w", ErrPart, err)

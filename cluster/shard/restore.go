@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strconv"
 	"sync"
-	"time"
 
 	"vertebra/cluster/background"
 	"vertebra/cluster/transfer"
@@ -79,9 +78,7 @@ func (r *Replica) pull(atLeast uint64) (*storage.Importer, storage.Manifest, err
 		Shard: storage.ShardID(r.ID), MinIndex: atLeast, Clock: r.Clock.Base, Logger: r.Host.Log,
 		Cores: r.Host.Workers.Scheduler.CopyCores, HasRoom: func() bool { return !r.Host.Disk.IsReadOnly() },
 		HasAlternative: from.hasAlternative,
-		Spend: func(ctx context.Context, worked time.Duration) error {
-			return r.Host.Workers.Scheduler.Spend(ctx, background.Copy, worked)
-		},
+		NewPace:        func() func(context.Context) error { return r.Host.Workers.Scheduler.Worker(background.Copy).Pace },
 	}, func(p transfer.Progress) {
 		from.recordProgress(p)
 		gauge.Set(float64(p.Bytes))

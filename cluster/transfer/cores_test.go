@@ -139,9 +139,11 @@ func TestAReceiverPaysForEachPart(t *testing.T) {
 		from, to := spreadReplica(t), newReplica(t, 0)
 		d := &pipeDialer{peer: "n2", source: newSource(t, from, func(*SourceConfig) {})}
 		request := quick()
-		request.Spend = func(context.Context, time.Duration) error {
-			time.Sleep(time.Second)
-			return nil
+		request.NewPace = func() func(context.Context) error {
+			return func(context.Context) error {
+				time.Sleep(time.Second)
+				return nil
+			}
 		}
 		began := time.Now()
 		i, m, err := Pull(t.Context(), d.dial, to.store, request, nil)

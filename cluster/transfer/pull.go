@@ -22,8 +22,9 @@ type PullRequest struct {
 
 	// If set, Cores returns the number of parts that may be checked at once. It is called for each connection.
 	Cores func() int
-	// If set, Spend is called with the time that a part took to check, and waits until the next may be checked.
-	Spend func(ctx context.Context, worked time.Duration) error
+	// If set, NewPace is called as the check of a part begins. The check calls the result after each stride and at its
+	// end. That may block to limit the check's CPU time, and must fail only if its context has ended.
+	NewPace func() func(context.Context) error
 	// If set, HasRoom reports whether the disk can spare the space for another part. If it cannot, the pull fails as
 	// on a full disk.
 	HasRoom func() bool
@@ -79,6 +80,9 @@ func Pull(ctx context.Context, dial func(ctx context.Context, head []byte) (net.
 	}
 	if request.Logger == nil {
 		request.Logger = slog.New(slog.DiscardHandler)
+	}
+	if request.NewPace == nil {
+		request.NewPace = unpaced
 	}
 	if progress == nil {
 		progress = func(Progress) {}

@@ -6,7 +6,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"time"
 
 	"vertebra/consensus/pacing"
 	"vertebra/storage"
@@ -161,15 +160,14 @@ func (r *receiveSession) checkParts(ctx context.Context) {
 	for {
 		select {
 		case received := <-r.parts:
-			began := time.Now()
-			part, err := r.importer.Check(received.number, received.content)
-			worked := time.Since(began)
+			pace := r.request.NewPace()
+			part, err := r.importer.Check(received.number, received.content, func(int) error { return pace(ctx) })
+			if pace(ctx) != nil {
+				return // an interrupted check says nothing about the part or the disk
+			}
 			select {
 			case r.checked <- checkedPart{part, len(received.content), err}:
 			case <-ctx.Done():
-			}
-			if r.request.Spend != nil {
-				_ = r.request.Spend(ctx, worked) // fails only once ctx is done
 			}
 		case <-ctx.Done():
 			return

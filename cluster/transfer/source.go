@@ -81,7 +81,7 @@ func NewSource(config SourceConfig) *Source {
 		config.HasRoom = func() bool { return true }
 	}
 	if config.NewPace == nil {
-		config.NewPace = func() func(context.Context) error { return context.Cause }
+		config.NewPace = unpaced
 	}
 	if config.WaitToSend == nil {
 		config.WaitToSend = func(ctx context.Context, _ int) error { return context.Cause(ctx) }
@@ -90,6 +90,9 @@ func NewSource(config SourceConfig) *Source {
 	s.ctx, s.end = context.WithCancelCause(context.Background())
 	return s
 }
+
+// unpaced is the default NewPace of both sides.
+func unpaced() func(context.Context) error { return context.Cause }
 
 // Close ends all pulls with ErrClosed, waits for them and closes every snapshot.
 func (s *Source) Close() error {
