@@ -331,3 +331,27 @@ func TestPartitionedNodeDiscoversRemoval(t *testing.T) {
 		}
 	})
 }
+
+// Balancing must not refill a node before the operator has had the time to request the second move of a swap.
+func TestBalancingWaitsAfterAnOperatorsMove(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
+		nodes := StartCluster(t, 2, func(c *cluster.Config) { c.Shards, c.Voters = 2, 1 })
+		Settle(t, nodes[0])
+		current := func() placement.Placement { return nodes[0].Control().Directory.Load().Placement }
+		from, to := current().ReplicasOf(1)[0].Server, current().ReplicasOf(2)[0].Server
+		holdsData := func() bool {
+			return slices.ContainsFunc(current().ReplicasOn(from), func(r placement.Replica) bool { return r.Shard != 0 })
+		}
+		move, err := nodes[0].MoveReplica(t.Context(), 1, from.Node, to.Node)
+		NoError(t, err)
+		Until(t, "the move has ended", func() bool {
+			p := current()
+			return p.NextMove > move.ID && !slices.ContainsFunc(p.Moves, func(m placement.Move) bool { return m.ID == move.ID })
+		})
+		Pause(t, 50*time.Second)
+		if holdsData() || current().NextMove != move.ID+1 {
+			t.Fatalf("the planner has refilled the source: %+v", current())
+		}
+		Until(t, "the cluster is balanced again", holdsData)
+	})
+}

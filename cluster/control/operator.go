@@ -184,6 +184,9 @@ func (e *ClusterState) serverOf(id string) (placement.Server, error) {
 	return of.Server(), nil
 }
 
+// operatorReason is the reason of a move that an operator has requested.
+const operatorReason = "asked for"
+
 func buildMove(now placement.Placement, shard placement.ShardID, remove, add placement.Server) (placement.Move, error) {
 	if _, known := now.Shard(shard); !known {
 		return placement.Move{}, fmt.Errorf("%w: %d", ErrNoSuchShard, shard)
@@ -214,7 +217,7 @@ func buildMove(now placement.Placement, shard placement.ShardID, remove, add pla
 	}
 	move := placement.Move{
 		Shard: shard, Add: add, Remove: remove, Keep: role[add] == placement.Learner,
-		Demote: shard == 0 && remove != none, Reason: "asked for",
+		Demote: shard == 0 && remove != none, Reason: operatorReason,
 	}
 	if add != none {
 		move.As = cmp.Or(role[remove], placement.Voter)

@@ -13,9 +13,6 @@ import (
 	"vertebra/storage/record"
 )
 
-// maxWindow limits a maintenance window, so that a forgotten one does not suspend repairs for good.
-const maxWindow = 72 * time.Hour
-
 // Centres implements the operator commands for whole data centres and for maintenance windows.
 // Its state is in the control group, so it is immutable and safe for concurrent use.
 type Centres struct {
@@ -136,8 +133,8 @@ func (e *ClusterState) changeCentres(intent placement.Intent, now time.Time) err
 
 func (e *ClusterState) setWindow(length time.Duration, now time.Time) error {
 	switch {
-	case length < 0 || length > maxWindow:
-		return refuse("a maintenance window lasts up to %.0f hours, and can be renewed", maxWindow.Hours())
+	case length < 0 || length > placement.MaxWindow:
+		return refuse("a maintenance window lasts up to %.0f hours, and can be renewed", placement.MaxWindow.Hours())
 	case length == 0:
 		e.Settings.MaintenanceUntil = time.Time{}
 	default:

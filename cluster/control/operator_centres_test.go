@@ -62,8 +62,8 @@ func TestChangeCentresChecksTheWindow(t *testing.T) {
 		intent   placement.Intent
 		accepted bool
 	}{
-		{placement.Intent{Verb: "maintenance", Window: maxWindow}, true},
-		{placement.Intent{Verb: "maintenance", Window: maxWindow + 1}, false},
+		{placement.Intent{Verb: "maintenance", Window: placement.MaxWindow}, true},
+		{placement.Intent{Verb: "maintenance", Window: placement.MaxWindow + 1}, false},
 		{placement.Intent{Verb: "maintenance", Window: -1}, false},
 	} {
 		e := stateOf("a:active b:joining")

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"maps"
 	"slices"
 	"time"
 
@@ -24,6 +25,9 @@ const (
 	handOverEvery = 10 * time.Second
 	// maxHandOvers limits the concurrent transfers. Over a slow link, each takes about a second.
 	maxHandOvers = 32
+	// vacateFor is how long after an operator's move balancing gives its source no replica. That is the time for the
+	// operator's next command, such as the second move of a swap.
+	vacateFor = time.Minute
 )
 
 // planLoop registers this node and, while it leads the control group, reconciles the cluster: it marks lost nodes,
@@ -93,6 +97,8 @@ type planner struct {
 	handedOver map[shard.ShardID]time.Time
 	// missed counts each node's consecutive missed polls.
 	missed map[placement.Server]int
+	// vacated holds, by node ID, when an operator's move from that node was last pending.
+	vacated map[string]time.Time
 }
 
 func newPlanner(
@@ -116,6 +122,7 @@ func newPlanner(
 		log:        log,
 		handedOver: map[shard.ShardID]time.Time{},
 		missed:     map[placement.Server]int{},
+		vacated:    map[string]time.Time{},
 	}
 }
 
@@ -149,6 +156,7 @@ func (p *planner) reconcile(ctx context.Context) (busy bool, err error) {
 	changed, err := p.records.setPlacement(ctx, func(now placement.Placement) (placement.Placement, bool) {
 		// An operator pins a leader and then stores it in the placement. Older pins would undo that transfer.
 		settings.PinnedLeaders = p.directory.Load().PinnedAt(p.now())
+		settings.Vacated = p.recordVacated(now.Moves)
 		earlier := now.Moves
 		now, changed := now.ObserveSlots(shardsOf(p.claims()))
 		for _, g := range groups {
@@ -180,6 +188,18 @@ func (p *planner) reconcile(ctx context.Context) (busy bool, err error) {
 	}
 	errs = append(errs, p.handOver(ctx, now, groups, nodes, reports.health))
 	return len(groups) == led && (changed || len(now.Moves)+len(now.Splits)+len(now.Merges) > 0), errors.Join(errs...)
+}
+
+// recordVacated notes the sources of the operators' pending moves, and returns all that it has noted within vacateFor.
+func (p *planner) recordVacated(pending []placement.Move) []string {
+	now := p.now()
+	for _, m := range pending {
+		if m.Reason == operatorReason && m.Add.Node != "" && m.Remove.Node != "" {
+			p.vacated[m.Remove.Node] = now
+		}
+	}
+	maps.DeleteFunc(p.vacated, func(_ string, at time.Time) bool { return now.Sub(at) >= vacateFor })
+	return slices.Collect(maps.Keys(p.vacated))
 }
 
 // recordPolls counts the polls that gatherGroups marked as missed, and clears Down for nodes that may only be busy.

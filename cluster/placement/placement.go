@@ -163,10 +163,15 @@ type Settings struct {
 	CountReplicas bool `json:"-"`
 	// PinnedLeaders holds the leaders that an operator has recently pinned.
 	PinnedLeaders map[ShardID]string `json:"-"`
+	// Vacated lists the nodes from which an operator has just moved a replica. Balancing gives them none.
+	Vacated []string `json:"-"`
 }
 
 // DefaultVoters is the default for Settings.Voters.
 const DefaultVoters = 3
+
+// MaxWindow limits a maintenance window, so that a forgotten one does not suspend repairs for good.
+const MaxWindow = 72 * time.Hour
 
 const (
 	defaultMoves        = 2

@@ -52,6 +52,9 @@ func Initial(nodes []Node, shards []Shard, settings Settings) (Placement, error)
 func Plan(p Placement, nodes []Node, settings Settings, now time.Time) Decision {
 	d := newDraft(p.Shards, p.Replicas, nodes, settings, now)
 	d.merges = p.Merges
+	for _, node := range settings.Vacated {
+		d.busy[node] = true
+	}
 	next := p.clone()
 	changed := d.abandon(next.Moves)
 	limits := newMoveLimits(d)
