@@ -23,15 +23,11 @@ type patientHandler struct {
 
 // serveHandler is the server of [postgresHTTP].
 func serveHandler(address, certs, source string) error {
-	ctx := context.Background()
-	pool, err := pgxpool.New(ctx, source)
+	pool, err := openFullPool(context.Background(), source)
 	if err != nil {
 		return err
 	}
 	defer pool.Close()
-	if err := fillPool(ctx, pool); err != nil {
-		return err
-	}
 	return listenAndServe(address, certs, patientHandler{pool: pool}.routes())
 }
 
@@ -44,7 +40,20 @@ func (h patientHandler) routes() http.Handler {
 	return mux
 }
 
-// fillPool opens all connections. Each is a server process, whose CPU time counts only if it exists when a turn begins.
+// openFullPool returns a pool with all of its connections open. Each is a server process, whose CPU time counts only if
+// it exists when a turn begins.
+func openFullPool(ctx context.Context, source string) (*pgxpool.Pool, error) {
+	pool, err := pgxpool.New(ctx, source)
+	if err != nil {
+		return nil, err
+	}
+	if err := fillPool(ctx, pool); err != nil {
+		pool.Close()
+		return nil, err
+	}
+	return pool, nil
+}
+
 func fillPool(ctx context.Context, pool *pgxpool.Pool) error {
 	for range pool.Config().MaxConns {
 		conn, err := pool.Acquire(ctx)

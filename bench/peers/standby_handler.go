@@ -20,14 +20,11 @@ const standbyHandlerFlag = "serve-standby-handler"
 // serveStandbyHandler runs a [patientHandler] that reads from its own data centre, and defers its audit entries.
 func serveStandbyHandler(address, source, primary string) error {
 	ctx := context.Background()
-	pool, err := pgxpool.New(ctx, source)
+	pool, err := openFullPool(ctx, source)
 	if err != nil {
 		return err
 	}
 	defer pool.Close()
-	if err := fillPool(ctx, pool); err != nil {
-		return err
-	}
 	shipper, err := pgxpool.New(ctx, primary)
 	if err != nil {
 		return err
