@@ -118,7 +118,7 @@ func newLab(ctx context.Context, c Config, dir string) (_ *Lab, err error) {
 		}
 	}
 	if c.CopyRate > 0 {
-		if err := l.writeSettings(c.CopyRate); err != nil {
+		if err := l.writeSettings(Pacing{CopyRate: c.CopyRate}); err != nil {
 			return nil, errors.Join(err, l.close())
 		}
 	}

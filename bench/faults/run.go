@@ -40,7 +40,7 @@ type Config struct {
 	InventedAccesses bool `json:",omitempty"`
 	// If set, Import writes the patients with which the first node starts. The other nodes then join it.
 	Import func(io.Writer) error `json:"-"`
-	// If set, CopyRate is the nodes' first copy-rate, in MiB a second, which [Lab.SetCopyRate] can then change.
+	// If set, CopyRate is the nodes' first copy-rate, in MiB a second, which [Lab.SetPacing] can then change.
 	CopyRate int `json:",omitempty"`
 	// Bare disables network and disk fault injection, so that nodes have the same overhead as in production.
 	Bare bool

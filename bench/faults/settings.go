@@ -9,16 +9,28 @@ import (
 	"strings"
 )
 
+// Pacing holds the settings that limit a node's background work.
+type Pacing struct {
+	// CopyRate is in MiB a second.
+	CopyRate int `json:"copy_rate,omitempty"`
+	// BulkShare is a part of the cores; 0 means the default.
+	BulkShare float64 `json:"bulk_share,omitempty"`
+}
+
 func (l *Lab) settingsPath() string { return filepath.Join(l.Dir, "settings.yaml") }
 
 // writeSettings replaces the file with the settings that all nodes reload.
-func (l *Lab) writeSettings(copyRate int) error {
-	return os.WriteFile(l.settingsPath(), fmt.Appendf(nil, "copy-rate: %d\n", copyRate), 0o600)
+func (l *Lab) writeSettings(p Pacing) error {
+	text := fmt.Appendf(nil, "copy-rate: %d\n", p.CopyRate)
+	if p.BulkShare > 0 {
+		text = fmt.Appendf(text, "bulk-share: %v\n", p.BulkShare)
+	}
+	return os.WriteFile(l.settingsPath(), text, 0o600)
 }
 
-// SetCopyRate changes the copy-rate of all nodes, which must be running. It needs Config.CopyRate.
-func (l *Lab) SetCopyRate(ctx context.Context, mibPerSecond int) error {
-	if err := l.writeSettings(mibPerSecond); err != nil {
+// SetPacing changes the settings of all nodes, which must be running. It needs Config.CopyRate.
+func (l *Lab) SetPacing(ctx context.Context, p Pacing) error {
+	if err := l.writeSettings(p); err != nil {
 		return err
 	}
 	var admins []string

@@ -1,7 +1,6 @@
 package harness
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -22,7 +21,7 @@ import (
 //  1. The clients run with all nodes up, which gives their usual latencies.
 //  2. The node stops, and its files are copied without Vertebra, which shows what the disk can do.
 //  3. The clients run while the node is away. It then returns, and catches up.
-//  4. For each copy rate, the node starts with an empty data directory, and copies its shards.
+//  4. For each of Pacings, the node starts with an empty data directory, and copies its shards.
 //
 // The clients pause between the steps, so that one step's background work does not count in the next.
 type Repair struct {
@@ -34,8 +33,9 @@ type Repair struct {
 	Share float64
 	// Away is the length of the absence, and Timeout limits each recovery.
 	Away, Timeout time.Duration
-	// CopyRates are in MiB a second. The first also applies while the node catches up, and is the only one for Old.
-	CopyRates []int
+	// Pacings has the settings of each replacement. The first also applies while the node catches up, and is the only
+	// one for Old.
+	Pacings []faults.Pacing
 }
 
 const (
@@ -75,7 +75,7 @@ func (r Repair) Measure(ctx context.Context) (RepairResults, error) {
 	config := r.Plan.Lab
 	config.Binary = cmp.Or(r.Old, config.Binary)
 	config.Secure, config.Bare, config.CopyRate = true, len(r.Plan.Links) == 0, setUpCopyRate
-	config.Import = func(w io.Writer) error { return writeImported(w, callers) }
+	config.Import = func(w io.Writer) error { return r.Plan.writePeople(ctx, w, 0, load.People) }
 	r.Plan.OnProgress(fmt.Sprintf("importing %d people", load.People))
 	run := &repairRun{Repair: r}
 	err = faults.WithLab(ctx, config, "repair", func(l *faults.Lab) error {
@@ -85,28 +85,15 @@ func (r Repair) Measure(ctx context.Context) (RepairResults, error) {
 	return run.results, err
 }
 
-// writeImported writes a profile's patients as NDJSON.
-func writeImported(w io.Writer, p *profile.Profile) error {
-	buffered, generator := bufio.NewWriterSize(w, 1<<18), p.Generator()
-	var line []byte
-	for i := range p.Imported {
-		line = append(generator.Person(i).AppendLine(line[:0]), '\n')
-		if _, err := buffered.Write(line); err != nil {
-			return err
-		}
-	}
-	return buffered.Flush()
-}
-
 func (r *repairRun) measurePrograms(ctx context.Context) error {
 	if err := r.prepare(ctx); err != nil {
 		return err
 	}
 	if r.Old == "" {
-		return r.measureProgram(ctx, r.CopyRates)
+		return r.measureProgram(ctx, r.Pacings)
 	}
 	r.program = "old"
-	if err := r.measureProgram(ctx, r.CopyRates[:1]); err != nil {
+	if err := r.measureProgram(ctx, r.Pacings[:1]); err != nil {
 		return err
 	}
 	r.Plan.OnProgress("upgrading")
@@ -117,7 +104,7 @@ func (r *repairRun) measurePrograms(ctx context.Context) error {
 		return err
 	}
 	r.program = "new"
-	return r.measureProgram(ctx, r.CopyRates)
+	return r.measureProgram(ctx, r.Pacings)
 }
 
 // prepare registers the callers, loads the other records, and separates the data centres.
@@ -146,7 +133,7 @@ func (r *repairRun) prepare(ctx context.Context) error {
 
 // rest waits until the cluster is healthy, has its leaders in place, and has finished its background work.
 func (r *repairRun) rest(ctx context.Context) error {
-	if err := r.lab.SetCopyRate(ctx, setUpCopyRate); err != nil {
+	if err := r.lab.SetPacing(ctx, faults.Pacing{CopyRate: setUpCopyRate}); err != nil {
 		return err
 	}
 	if err := r.lab.WaitHealthy(ctx, r.Timeout); err != nil {
@@ -167,7 +154,7 @@ func (r *repairRun) rest(ctx context.Context) error {
 }
 
 // measureProgram takes all steps with the program that the nodes are running.
-func (r *repairRun) measureProgram(ctx context.Context, copyRates []int) (err error) {
+func (r *repairRun) measureProgram(ctx context.Context, pacings []faults.Pacing) (err error) {
 	if err := r.rest(ctx); err != nil {
 		return err
 	}
@@ -182,8 +169,8 @@ func (r *repairRun) measureProgram(ctx context.Context, copyRates []int) (err er
 	if err := r.measureAbsence(ctx); err != nil {
 		return err
 	}
-	for _, rate := range copyRates {
-		if err := r.measureReplacement(ctx, rate); err != nil {
+	for _, pacing := range pacings {
+		if err := r.measureReplacement(ctx, pacing); err != nil {
 			return err
 		}
 	}

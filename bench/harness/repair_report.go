@@ -5,6 +5,7 @@ import (
 	"io"
 	"strings"
 
+	"vertebra/bench/faults"
 	"vertebra/bench/outcome"
 	"vertebra/bench/page"
 )
@@ -24,8 +25,7 @@ type RepairStep struct {
 	Program string  `json:"program,omitempty"`
 	Name    string  `json:"name"`
 	Seconds float64 `json:"seconds"`
-	// CopyRate is the nodes' setting, in MiB a second.
-	CopyRate int `json:"copy_rate,omitempty"`
+	faults.Pacing
 	// ReceivedBytes is what the node received from the others. Releases before 0.9 do not report it.
 	ReceivedBytes int64 `json:"received_bytes,omitempty"`
 	// DiskBytes is the size of the node's store, without its raft log and search index.
@@ -43,6 +43,9 @@ func (s RepairStep) title() string {
 	switch {
 	case s.Name == stepReplacement:
 		title += fmt.Sprintf(", at a `copy-rate` of %d", s.CopyRate)
+		if s.BulkShare > 0 {
+			title += fmt.Sprintf(" and a `bulk-share` of %v", s.BulkShare)
+		}
 	case s.Name == stepCatchUp && s.Copied:
 		title += " with a copy"
 	case s.Name == stepCatchUp:

@@ -12,14 +12,13 @@ import (
 
 	"vertebra/bench/faults"
 	"vertebra/bench/meter"
+	"vertebra/cluster/placement"
 	"vertebra/storage"
 )
 
 const (
 	// longestCalibration limits the closed loop that measures the capacity.
 	longestCalibration = 15 * time.Second
-	// longestWindow is the longest maintenance window that a cluster accepts.
-	longestWindow = 72 * time.Hour
 	// readyPoll is the precision of a recovery's duration.
 	readyPoll = 50 * time.Millisecond
 )
@@ -52,10 +51,10 @@ func (r *repairRun) measureUsual(ctx context.Context) (err error) {
 
 // measureAbsence stops the node, copies its files, and lets it return after it has missed the clients' writes.
 func (r *repairRun) measureAbsence(ctx context.Context) error {
-	if err := r.lab.SetCopyRate(ctx, r.CopyRates[0]); err != nil {
+	if err := r.lab.SetPacing(ctx, r.Pacings[0]); err != nil {
 		return err
 	}
-	if err := r.setMaintenance(ctx, longestWindow); err != nil {
+	if err := r.setMaintenance(ctx, placement.MaxWindow); err != nil {
 		return err
 	}
 	if err := r.node.Stop(); err != nil {
@@ -88,11 +87,11 @@ func (r *repairRun) setMaintenance(ctx context.Context, window time.Duration) er
 }
 
 // measureReplacement restarts the node without its data, as after the loss of its disk.
-func (r *repairRun) measureReplacement(ctx context.Context, copyRate int) error {
+func (r *repairRun) measureReplacement(ctx context.Context, pacing faults.Pacing) error {
 	if err := r.rest(ctx); err != nil {
 		return err
 	}
-	if err := r.lab.SetCopyRate(ctx, copyRate); err != nil {
+	if err := r.lab.SetPacing(ctx, pacing); err != nil {
 		return err
 	}
 	if err := r.node.Stop(); err != nil {
@@ -110,7 +109,7 @@ func (r *repairRun) measureReplacement(ctx context.Context, copyRate int) error 
 	if err != nil {
 		return err
 	}
-	step.CopyRate, step.DiskBytes = copyRate, meter.DirSize(r.statePath())
+	step.Pacing, step.DiskBytes = pacing, meter.DirSize(r.statePath())
 	r.add(step)
 	return nil
 }

@@ -25,7 +25,8 @@ func TestRepairTakesEveryStep(t *testing.T) {
 		Lab: lab, WarmUp: brief, Measure: brief, OnProgress: func(line string) { t.Log(line) },
 		Load: bench.LoadSettings{Mix: mix, Protocol: bench.HTTP, Clients: 2, People: 40, Seed: 1, Uniform: true},
 	}
-	repair := Repair{Plan: plan, Share: 0.25, Away: 5 * brief, Timeout: testenv.HangTimeout, CopyRates: []int{16}}
+	pacing := faults.Pacing{CopyRate: 16, BulkShare: 0.5}
+	repair := Repair{Plan: plan, Share: 0.25, Away: 5 * brief, Timeout: testenv.HangTimeout, Pacings: []faults.Pacing{pacing}}
 	steps, err := repair.Measure(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -43,7 +44,7 @@ func TestRepairTakesEveryStep(t *testing.T) {
 	if caughtUp := steps[3]; caughtUp.Copied || caughtUp.ReceivedBytes == 0 || caughtUp.Missed != steps[2].Clients.Successes() {
 		t.Errorf("the node must catch up from the log: %+v", caughtUp)
 	}
-	if replaced := steps[4]; !replaced.Copied || replaced.DiskBytes == 0 || replaced.CopyRate != 16 {
+	if replaced := steps[4]; !replaced.Copied || replaced.DiskBytes == 0 || replaced.Pacing != pacing {
 		t.Errorf("the node must copy its shard: %+v", replaced)
 	}
 }
@@ -56,7 +57,7 @@ func TestRepairReport(t *testing.T) {
 		{Name: stepPlainCopy, Seconds: 2, DiskBytes: 1000 << 20},
 		{Name: stepCatchUp, Seconds: 4, Missed: 36_000, ReceivedBytes: 18 << 20, Clients: &usual},
 		{Program: "old", Name: stepCatchUp, Seconds: 1, Copied: true},
-		{Name: stepReplacement, Seconds: 40, CopyRate: 32, DiskBytes: 1000 << 20, Clients: &failing},
+		{Name: stepReplacement, Seconds: 40, Pacing: faults.Pacing{CopyRate: 32, BulkShare: 0.2}, DiskBytes: 1000 << 20, Clients: &failing},
 	}
 	var text strings.Builder
 	if err := steps.WriteText(&text); err != nil {
@@ -67,7 +68,7 @@ func TestRepairReport(t *testing.T) {
 		"| a plain copy of its files | 2.00 | - | 1,000 | 500 MiB/s | - | - | - |",
 		"| it catches up from the log | 4.00 | 18.0 | - | 9,000 missed requests/s | 2.00 | 90.0 | 0 |",
 		"| old: it catches up with a copy |",
-		"| it is replaced, at a `copy-rate` of 32 | 40.0 | - | 1,000 | 25.0 MiB/s | 4.00 | 1.00 | 5 |",
+		"| it is replaced, at a `copy-rate` of 32 and a `bulk-share` of 0.2 | 40.0 | - | 1,000 | 25.0 MiB/s | 4.00 | 1.00 | 5 |",
 	} {
 		if !strings.Contains(text.String(), want) {
 			t.Errorf("the report lacks %q:\n%s", want, &text)

@@ -22,6 +22,8 @@ func TestScenarioUsageErrors(t *testing.T) {
 		"too few to compare":    {[]string{"capacity", "--nodes", "3,2"}, "--nodes"},
 		"no time away":          {[]string{"repair", "--away", "0s"}, "--away"},
 		"a copy that stands":    {[]string{"repair", "--copy-rate", "32,0"}, "--copy-rate"},
+		"more than all cores":   {[]string{"repair", "--bulk-share", "0.2,2"}, "--bulk-share"},
+		"a share in words":      {[]string{"repair", "--bulk-share", "half"}, "bulk-share"},
 		"too many shards":       {[]string{"idle", "--shards", "1000"}, "--shards"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -98,6 +98,7 @@ type scenarioSettings struct {
 	Away          time.Duration `koanf:"away"`
 	Share         float64       `koanf:"capacity-share"`
 	CopyRates     []int         `koanf:"copy-rate"`
+	BulkShares    []float64     `koanf:"bulk-share"`
 }
 
 // scenarioCommand returns the command that runs a scenario.

@@ -12,6 +12,7 @@ import (
 	faultlab "vertebra/bench/faults"
 	"vertebra/bench/faults/scenarios"
 	"vertebra/bench/harness"
+	"vertebra/cluster/background"
 	"vertebra/cmd/vertebra/cli"
 )
 
@@ -27,12 +28,15 @@ func repairScenario(checks ...func(*scenarioSettings, *cli.SettingErrors)) scena
 to all nodes but the last, at --capacity-share of their capacity, and never retry.
 
 The last node is stopped for --away, and returns. It is then started with an empty data directory,
-once for each --copy-rate. The report has the time until it is ready again, the bytes that it
-received, and the clients' p99 and failures meanwhile. A plain copy of the node's files shows what
-the disk can do. The node is ready before it has rebuilt its search index.
+once for each --copy-rate and --bulk-share. The report has the time until it is ready again, the
+bytes that it received, and the clients' p99 and failures meanwhile. A plain copy of the node's files
+shows what the disk can do. The node is ready before it has rebuilt its search index.
 
-With --old-binary, that program is measured first, at the first --copy-rate. The cluster is then
-upgraded.
+Every node takes its --bulk-share of this machine's cores. Divide the share by the number of nodes to
+leave requests as much CPU time as they have on a machine of their own.
+
+With --old-binary, that program is measured first, with the first value of each setting. The cluster
+is then upgraded.
 
 The data is in TMPDIR, and needs about 6 kB for each person. For a large population, set
 VERTEBRA_MEMORY to each node's share of the memory.
@@ -47,6 +51,7 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 requests failed.`,
 			f.Duration("steady", 30*time.Second, "how long to measure the usual latencies")
 			f.Duration("away", 2*time.Minute, "how long the node is away")
 			f.IntSlice("copy-rate", []int{32}, "values of the nodes' copy-rate, in MiB per second")
+			f.Float64Slice("bulk-share", []float64{background.DefaultShare}, "values of the nodes' bulk-share")
 			f.Duration("patience", 2*time.Hour, "longest wait for a recovery, or for background work")
 			f.Bool("across-centres", false, "add one-way delays of 10, 20 and 35 ms between three data centres")
 			f.String("old-binary", "", "an earlier release to compare with")
@@ -61,6 +66,9 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 requests failed.`,
 			f.Check(s.Patience > 0, "patience", "%v is not above 0", s.Patience)
 			f.Check(len(s.CopyRates) > 0 && slices.Min(s.CopyRates) > 0, "copy-rate", "must list one or more rates above 0")
 			f.Check(os.Getenv("VERTEBRA_COPY_RATE") == "", "copy-rate", "unset VERTEBRA_COPY_RATE, which the nodes would prefer")
+			f.Check(len(s.BulkShares) > 0 && slices.Min(s.BulkShares) >= 0.01 && slices.Max(s.BulkShares) <= 1,
+				"bulk-share", "must list one or more shares between 0.01 and 1")
+			f.Check(os.Getenv("VERTEBRA_BULK_SHARE") == "", "bulk-share", "unset VERTEBRA_BULK_SHARE, which the nodes would prefer")
 		},
 		run: runRepair,
 	}
@@ -82,8 +90,11 @@ func runRepair(ctx context.Context, s scenarioSettings, c faultlab.Config) (faul
 	if s.Across {
 		plan.Links = scenarios.ThreeCentres()
 	}
-	repair := harness.Repair{
-		Plan: plan, Old: s.OldBinary, Share: s.Share, Away: s.Away, Timeout: s.Patience, CopyRates: s.CopyRates,
+	repair := harness.Repair{Plan: plan, Old: s.OldBinary, Share: s.Share, Away: s.Away, Timeout: s.Patience}
+	for _, share := range s.BulkShares {
+		for _, rate := range s.CopyRates {
+			repair.Pacings = append(repair.Pacings, faultlab.Pacing{CopyRate: rate, BulkShare: share})
+		}
 	}
 	return repair.Measure(ctx)
 }
