@@ -11,14 +11,12 @@ import (
 	"vertebra/cluster"
 	"vertebra/cluster/clustertest"
 	"vertebra/cluster/placement"
-	"vertebra/lab/testenv"
 	"vertebra/storage/record"
 )
 
 // A patient is registered and erased while a node is away. The log that the others keep for it has the name, and must
 // not outlive the node's return.
 func TestAnErasureDuringAnAbsenceLeavesNoBytes(t *testing.T) {
-	testenv.RequireLong(t)
 	clustertest.Simulate(t, func(t *testing.T) {
 		oneShard := func(c *cluster.Config) {
 			clustertest.CompactOften(c)
