@@ -36,6 +36,9 @@ type Repair struct {
 	// Pacings has the settings of each replacement. The first also applies while the node catches up, and is the only
 	// one for Old.
 	Pacings []faults.Pacing
+	// Apart gives the recovering node only idle CPU time. Like a node on a machine of its own, it then takes none from
+	// the requests at the others.
+	Apart bool
 }
 
 const (

@@ -125,6 +125,11 @@ func (r *repairRun) recoverNode(ctx context.Context, name string) (RepairStep, e
 	if err := r.node.Start(); err != nil {
 		return step, err
 	}
+	if r.Apart {
+		if err := leaveIdleTime(r.node.ProcessID()); err != nil {
+			r.Plan.OnProgress("the recovering node competes with the clients for the cores: " + err.Error())
+		}
+	}
 	recovered := make(chan error, 1)
 	go func() {
 		defer cancel()

@@ -32,8 +32,9 @@ once for each --copy-rate and --bulk-share. The report has the time until it is 
 bytes that it received, and the clients' p99 and failures meanwhile. A plain copy of the node's files
 shows what the disk can do. The node is ready before it has rebuilt its search index.
 
-Every node takes its --bulk-share of this machine's cores. Divide the share by the number of nodes to
-leave requests as much CPU time as they have on a machine of their own.
+The recovering node has no clients, so on Linux it gets only idle CPU time. Each of the others takes
+its --bulk-share of this machine's cores. Divide the share by their number to leave requests as much
+CPU time as they have on a machine of their own.
 
 With --old-binary, that program is measured first, with the first value of each setting. The cluster
 is then upgraded.
@@ -90,7 +91,7 @@ func runRepair(ctx context.Context, s scenarioSettings, c faultlab.Config) (faul
 	if s.Across {
 		plan.Links = scenarios.ThreeCentres()
 	}
-	repair := harness.Repair{Plan: plan, Old: s.OldBinary, Share: s.Share, Away: s.Away, Timeout: s.Patience}
+	repair := harness.Repair{Plan: plan, Old: s.OldBinary, Share: s.Share, Away: s.Away, Timeout: s.Patience, Apart: true}
 	for _, share := range s.BulkShares {
 		for _, rate := range s.CopyRates {
 			repair.Pacings = append(repair.Pacings, faultlab.Pacing{CopyRate: rate, BulkShare: share})

@@ -1,0 +1,7 @@
+//go:build !linux
+
+package harness
+
+import "errors"
+
+func leaveIdleTime(int) error { return errors.ErrUnsupported }
