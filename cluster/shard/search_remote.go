@@ -43,7 +43,7 @@ func (t *Table) searchAll(ctx context.Context, q *index.Query, f Freshness, shar
 			return found, err
 		}
 	}
-	rc := t.newSearchRace(q, f)
+	rc := newSearchRace(t, q, f)
 	if err := rc.run(ctx, shards...); err != nil {
 		return SearchResult{}, err
 	}
@@ -61,7 +61,9 @@ func (t *Table) searchAll(ctx context.Context, q *index.Query, f Freshness, shar
 
 // newSearchRace returns the race for a query. Once that is known to need the search index, a local replica takes part
 // only if it is indexed.
-func (t *Table) newSearchRace(q *index.Query, f Freshness) *race[SearchResult] {
+//
+// As a method of Table, it would make every package that uses a Table compile the methods of race again.
+func newSearchRace(t *Table, q *index.Query, f Freshness) *race[SearchResult] {
 	var needsIndex atomic.Bool
 	onlyHere := func(r *Replica) bool { return !r.isIndexed() && len(r.Shard.RemoteReplicas()) == 0 }
 	return &race[SearchResult]{
