@@ -317,12 +317,12 @@ func plants() []plant {
 		{
 			name: "a cut holds no leader", backups: true, shards: 3,
 			edits: []edit{{"cluster/shard/lease_gate.go", "g.hold.term == term", "false"}},
-			pkg:   "./cluster/backup", test: "^TestHoldDelaysAcknowledgements$",
+			pkg:   "./cluster/backup/e2e", test: "^TestHoldDelaysAcknowledgements$",
 		},
 		{
 			name: "a cut counts without a proof", backups: true, shards: 3,
 			edits: []edit{{"cluster/shard/hold.go", "if held == 0 {\n\t\t\treturn ErrNotLeader", "if held >= 0 {\n\t\t\treturn nil"}},
-			pkg:   "./cluster/backup", test: "^TestHoldDelaysAcknowledgements$",
+			pkg:   "./cluster/backup/e2e", test: "^TestHoldDelaysAcknowledgements$",
 		},
 		{
 			name: "a restore leaves out the last entry", backups: true,
@@ -337,7 +337,7 @@ func plants() []plant {
 		{
 			name: "the log is not held for the archive", backups: true,
 			edits: []edit{{"cluster/shard/hold.go", "return claim.From", "return 0"}},
-			pkg:   "./cluster/backup", test: "^TestScheduledBackups$",
+			pkg:   "./cluster/backup/e2e", test: "^TestScheduledBackups$",
 		},
 		{
 			name: "a restored cluster stays in its era", backups: true,
@@ -346,7 +346,7 @@ func plants() []plant {
 		{
 			name: "a restore that is under way leaves no note", backups: true,
 			edits: []edit{{"cluster/datadir/restore.go", "restoreNote: raw, ", ""}},
-			pkg:   "./cluster/backup", test: "^TestRestoreResumes$",
+			pkg:   "./cluster/backup/e2e", test: "^TestRestoreResumes$",
 		},
 		{
 			name: "a recovered cluster stays in its era", backups: true,

@@ -1,4 +1,4 @@
-package jobs_test
+package e2e
 
 import (
 	"fmt"
@@ -40,7 +40,7 @@ func selective(v record.Reader, e cluster.Event) (out []cluster.Delivery, err er
 // BenchmarkOutboxUnderKills updates patients while the nodes are killed and restarted in turn, and then checks every
 // mailbox.
 //
-//	go test ./cluster/jobs -run '^$' -bench BenchmarkOutboxUnderKills -benchtime 1x -changes 100000
+//	go test ./cluster/jobs/e2e -run '^$' -bench BenchmarkOutboxUnderKills -benchtime 1x -changes 100000
 func BenchmarkOutboxUnderKills(b *testing.B) {
 	dir := b.TempDir()
 	var configs []cluster.Config

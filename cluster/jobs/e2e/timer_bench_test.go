@@ -1,4 +1,4 @@
-package jobs_test
+package e2e
 
 import (
 	"context"
@@ -114,7 +114,7 @@ func cpuTime() time.Duration {
 // BenchmarkTimers measures the cost of holding many idle timers, the delay when 1,000 come due per second, and the
 // throughput when 100,000 come due at once.
 //
-//	go test ./cluster/jobs -run '^$' -bench BenchmarkTimers -benchtime 1x -timers 10000000 -timeout 30m
+//	go test ./cluster/jobs/e2e -run '^$' -bench BenchmarkTimers -benchtime 1x -timers 10000000 -timeout 30m
 func BenchmarkTimers(b *testing.B) {
 	dir := *timersDir
 	if dir == "" {
@@ -122,7 +122,7 @@ func BenchmarkTimers(b *testing.B) {
 	}
 	var f firings
 	config := NodeConfig(dir)
-	config.Shards, config.CacheBytes = benchShards, 256<<20
+	config.Shards, config.CacheBytes, config.MemTableBytes = benchShards, 256<<20, 64<<20
 	config.Timers = map[record.Table]cluster.TimerFunc{Alarms: f.rule}
 	n := StartNode(b, config)
 	began, year := time.Now(), time.Now().Add(365*24*time.Hour)
@@ -146,7 +146,7 @@ func BenchmarkTimers(b *testing.B) {
 // BenchmarkMidnight makes many timers due at one instant. It reports the process's CPU time for each, and the latency of
 // the writes and of another table's timers that arrive meanwhile.
 //
-//	go test ./cluster/jobs -run '^$' -bench BenchmarkMidnight -benchtime 1x -timers 1000000 -timeout 30m
+//	go test ./cluster/jobs/e2e -run '^$' -bench BenchmarkMidnight -benchtime 1x -timers 1000000 -timeout 30m
 func BenchmarkMidnight(b *testing.B) {
 	var fired atomic.Int64
 	otherFired := make(chan struct{}, 1)
