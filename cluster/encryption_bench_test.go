@@ -22,7 +22,7 @@ func BenchmarkEncryption(b *testing.B) {
 	nodes, costs, at := map[string]*cluster.Node{}, map[string][]float64{}, 0
 	for _, how := range []string{"clear", "encrypted"} {
 		config := NodeConfig(b.TempDir())
-		config.CacheBytes = 1 << 20
+		config.CacheBytes, config.MemTableBytes = 1<<20, 64<<20
 		if how == "encrypted" {
 			config.Keys = OpenKeyring(b, &KeySource{Versions: []int{1}})
 		}

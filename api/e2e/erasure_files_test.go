@@ -118,7 +118,6 @@ func fillSegment(t *testing.T, s *spine) {
 // filesWith returns the kinds of file in a data directory that have a name, as it is or once they are decoded.
 func filesWith(t *testing.T, dir, name string) (kinds []string) {
 	clustertest.Pause(t, time.Millisecond) // returns once no file is being written
-	has := func(b []byte) bool { return bytes.Contains(bytes.ToLower(b), []byte(strings.ToLower(name))) }
 	clustertest.NoError(t, filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() || strings.HasPrefix(entry.Name(), "MANIFEST") { // see "What remains"
 			return err
@@ -135,10 +134,21 @@ func filesWith(t *testing.T, dir, name string) (kinds []string) {
 				kind = "a large segment"
 			}
 		}
-		if has(content) {
+		if bytes.Contains(lowerASCII(content), lowerASCII([]byte(name))) {
 			kinds = append(kinds, kind)
 		}
 		return err
 	}))
 	return kinds
+}
+
+// lowerASCII changes the ASCII letters of b to lower case, and returns b. On binary data, bytes.ToLower is many times slower.
+func lowerASCII(b []byte) []byte {
+	const caseBit = 'a' - 'A'
+	for i, c := range b {
+		if c-'A' < 26 {
+			b[i] = c + caseBit
+		}
+	}
+	return b
 }

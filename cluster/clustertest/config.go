@@ -17,10 +17,11 @@ import (
 	"vertebra/storage/sealed"
 )
 
-// NodeConfig returns the configuration of a standalone node.
+// NodeConfig returns the configuration of a standalone node. Its memtables are small, because each start allocates a
+// file of their size.
 func NodeConfig(dir string) cluster.Config {
 	return cluster.Config{
-		NodeID: "n1", Dir: dir, CacheBytes: 8 << 20,
+		NodeID: "n1", Dir: dir, CacheBytes: 8 << 20, MemTableBytes: 8 << 20,
 		Profiles: map[record.Table]*index.Profile{record.Demographics: SearchProfile()},
 		Queries:  map[string]index.QueryMaker{"test": ParseQuery},
 	}

@@ -1,0 +1,50 @@
+package system
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"vertebra/bench"
+	"vertebra/bench/faults"
+	"vertebra/bench/harness"
+	"vertebra/lab/testenv"
+)
+
+func TestBenchRepairTakesEveryStep(t *testing.T) {
+	t.Parallel()
+	mix, err := bench.LookupMix(bench.SpineDay)
+	if err != nil {
+		t.Fatal(err)
+	}
+	lab := faults.Default(built.Path(t))
+	lab.Shards, lab.Dir = 1, t.TempDir()
+	const brief = 200 * time.Millisecond
+	plan := harness.Plan{
+		Lab: lab, WarmUp: brief, Measure: brief, OnProgress: func(line string) { t.Log(line) },
+		Load: bench.LoadSettings{Mix: mix, Protocol: bench.HTTP, Clients: 2, People: 40, Seed: 1, Uniform: true},
+	}
+	pacing := faults.Pacing{CopyRate: 16, BulkShare: 0.5}
+	repair := harness.Repair{Plan: plan, Share: 0.25, Away: 5 * brief, Timeout: testenv.HangTimeout, Pacings: []faults.Pacing{pacing}}
+	steps, err := repair.Measure(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	var names []string
+	for _, s := range steps {
+		names = append(names, s.Name)
+	}
+	want := []string{"all nodes are up", "a plain copy of its files", "a node is away", "it catches up", "it is replaced"}
+	if !slices.Equal(names, want) {
+		t.Fatalf("got the steps %q, want %q", names, want)
+	}
+	if plain := steps[1]; plain.DiskBytes == 0 {
+		t.Error("the plain copy is empty")
+	}
+	if caughtUp := steps[3]; caughtUp.Copied || caughtUp.ReceivedBytes == 0 || caughtUp.Missed != steps[2].Clients.Successes() {
+		t.Errorf("the node must catch up from the log: %+v", caughtUp)
+	}
+	if replaced := steps[4]; !replaced.Copied || replaced.DiskBytes == 0 || replaced.Pacing != pacing {
+		t.Errorf("the node must copy its shard: %+v", replaced)
+	}
+}
