@@ -14,6 +14,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"vertebra/cluster/shard"
 )
 
 var (
@@ -115,6 +117,9 @@ func TestCampaign(t *testing.T) {
 	}
 	if !locksAreWaits {
 		t.Fatal("a campaign needs -tags simulation -ldflags=-checklinkname=0: without them disks take no time")
+	}
+	if !shard.Asserts {
+		t.Fatal("a campaign needs the linker's flag -X vertebra/cluster/shard.assertions=on")
 	}
 	var fixed []namedPlan
 	if *known {

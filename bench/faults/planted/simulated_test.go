@@ -20,7 +20,8 @@ func TestSimulatorFindsPlantedBugs(t *testing.T) {
 		t.Skip("takes up to hours: say with -simulated how long each bug is looked for")
 	}
 	binary := filepath.Join(t.TempDir(), "simulation")
-	build := exec.CommandContext(t.Context(), "go", "test", "-c", "-vet=off", "-tags", "simulation", "-ldflags=-checklinkname=0",
+	build := exec.CommandContext(t.Context(), "go", "test", "-c", "-vet=off", "-tags", "simulation",
+		"-ldflags", "-checklinkname=0 -X vertebra/cluster/shard.assertions=on",
 		"-overlay", overlay(t, switched(t, plants())), "-o", binary, "./lab/simulation")
 	build.Dir = root
 	if out, err := build.CombinedOutput(); err != nil {
