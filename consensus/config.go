@@ -22,6 +22,8 @@ type Log interface {
 	Bounds() (first, last uint64, err error)
 	// DeleteRange deletes the entries from first to last inclusive.
 	DeleteRange(first, last uint64) error
+	// FreeDeleted returns the disk space of deleted entries, if they still take at least leastBytes. It may be slow.
+	FreeDeleted(ctx context.Context, leastBytes uint64) error
 	// SetStable stores a value. Keys without a slash must survive the replica's removal; see SaveElectionState.
 	SetStable(key string, value []byte) error
 	// SetStables stores several values atomically.

@@ -2,16 +2,20 @@ package consensus
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"maps"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
 // memoryLog is an in-memory Log that loses unsynced data in a crash. Its first three fields inject bugs.
 type memoryLog struct {
+	freedBefore atomic.Uint64 // the first index at the last call of FreeDeleted
+
 	skipSync bool          // Append claims to have synced
 	tears    bool          // SetStables writes one value after the other
 	forgets  string        // values with this key prefix are never synced
@@ -70,6 +74,12 @@ func (l *memoryLog) Bounds() (first, last uint64, err error) {
 		last = max(last, i)
 	}
 	return first, last, nil
+}
+
+func (l *memoryLog) FreeDeleted(context.Context, uint64) error {
+	first, _, err := l.Bounds()
+	l.freedBefore.Store(first)
+	return err
 }
 
 func (l *memoryLog) DeleteRange(first, last uint64) error {

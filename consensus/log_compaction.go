@@ -36,6 +36,13 @@ type compactor struct {
 // copyRecheck is the interval at which a log that is retained for another member is reconsidered.
 const copyRecheck = 2 * time.Second
 
+// If deleted entries still take freeBytes on disk when nothing has been deleted for freeDelay, the log frees their
+// space. That is more than an ordinary compaction deletes, so it is mostly needed after a member's absence.
+const (
+	freeDelay = 5 * time.Second
+	freeBytes = 256 << 20
+)
+
 func (c *compactor) count(entries, bytes int) {
 	limits := c.config.sharedLimits()
 	c.mu.Lock()
@@ -56,7 +63,9 @@ func signal(to chan<- struct{}) {
 }
 
 func (c *compactor) compactWhenDue() {
+	var free <-chan time.Time
 	for {
+		firstBefore, _ := c.logs.FirstIndex()
 		var recheck <-chan time.Time
 		if c.config.KeepForAbsent != nil && c.mayRetain() {
 			recheck = c.config.Clock.After(copyRecheck)
@@ -68,8 +77,15 @@ func (c *compactor) compactWhenDue() {
 			if err := c.release(); err != nil && c.ctx.Err() == nil {
 				c.config.Logger.Info("log compaction failed; will retry", "error", err)
 			}
+		case <-free:
+			if err := c.config.Log.FreeDeleted(c.ctx, freeBytes); err != nil && c.ctx.Err() == nil {
+				c.config.Logger.Info("the space of deleted log entries was not freed", "error", err)
+			}
 		case <-c.ctx.Done():
 			return
+		}
+		if first, _ := c.logs.FirstIndex(); first != firstBefore {
+			free = c.config.Clock.After(freeDelay)
 		}
 	}
 }

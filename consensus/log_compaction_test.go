@@ -165,6 +165,10 @@ func TestReleasedLogIsLimitedByItsSize(t *testing.T) {
 			if first, last, _ := log.Bounds(); last-first+1 > 6 {
 				t.Errorf("after the absence, the log has %d to %d; restarted: %v", first, last, restarts)
 			}
+			time.Sleep(freeDelay)
+			if first, _, _ := log.Bounds(); log.freedBefore.Load() != first {
+				t.Errorf("the log begins at %d, but its space is free only before %d", first, log.freedBefore.Load())
+			}
 		})
 	}
 }

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -159,6 +160,28 @@ func (l *Log) DeleteRange(first, last uint64) error {
 
 // largeDeletionBytes is the size from which deleted entries free their space without waiting for further appends.
 const largeDeletionBytes = 32 << 20
+
+// FreeDeleted compacts the deleted entries before the start of the log, if they still take at least leastBytes. Pebble
+// drops most tables of a deleted range by itself, but none in level 0, which can hold a gigabyte. It needs a moment for
+// that, and a compaction would have to read those tables, so do not call FreeDeleted straight after a deletion.
+func (l *Log) FreeDeleted(ctx context.Context, leastBytes uint64) error {
+	first, _, err := l.Bounds()
+	if err != nil || first == 0 {
+		return err
+	}
+	low, high := l.entryKey(0), l.entryKey(first)
+	bytes, err := l.db.EstimateDiskUsage(low, high)
+	if err != nil {
+		return fmt.Errorf("storage: log: %w", err)
+	}
+	if bytes < leastBytes {
+		return nil
+	}
+	if err := l.db.Compact(ctx, low, high, false); err != nil {
+		return fmt.Errorf("storage: log: %w", err)
+	}
+	return nil
+}
 
 // SetStable durably stores a named value. A name that contains a slash belongs to the replica and is removed by
 // DropShard. Other names belong to the node and are preserved.

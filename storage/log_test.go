@@ -195,7 +195,7 @@ func TestDeletingALongLogFreesItsSpace(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	// A log that is long enough to matter has left level 0.
+	// Most of a long log has left level 0.
 	compacted := s.logs.Compact(t.Context(), log.entryKey(1), log.entryKey(entries), false)
 	if err := errors.Join(compacted, log.DeleteRange(1, entries)); err != nil {
 		t.Fatal(err)
@@ -206,5 +206,35 @@ func TestDeletingALongLogFreesItsSpace(t *testing.T) {
 		if time.Now().After(deadline) {
 			t.Fatalf("the log still has %d bytes", s.logs.Metrics().Total().TablesSize)
 		}
+	}
+}
+
+func TestFreeDeletedEmptiesLevelZero(t *testing.T) {
+	s := openLog(t, NewMemFS(), true)
+	defer s.Close()
+	entry, log := make([]byte, 1<<20), s.Log(1)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(entry)
+	const entries = 12
+	for index := range uint64(entries) {
+		if err := log.Append(index+1, [][]byte{entry}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := errors.Join(s.logs.Flush(), log.DeleteRange(1, entries-1), s.logs.Flush()); err != nil {
+		t.Fatal(err)
+	}
+	for _, step := range []struct {
+		leastBytes uint64
+		wantMiB    int64
+	}{{2 * entries << 20, entries}, {entries / 2 << 20, 1}} {
+		if err := log.FreeDeleted(t.Context(), step.leastBytes); err != nil {
+			t.Fatal(err)
+		}
+		if got := s.logs.Metrics().Total().TablesSize >> 20; got != step.wantMiB {
+			t.Errorf("with a threshold of %d bytes, the log takes %d MiB, want %d", step.leastBytes, got, step.wantMiB)
+		}
+	}
+	if kept, err := log.Get(entries); err != nil || !bytes.Equal(kept, entry) {
+		t.Errorf("the last entry has changed: %v", err)
 	}
 }

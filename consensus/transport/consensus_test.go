@@ -56,6 +56,8 @@ func (l *memoryLog) Bounds() (first, last uint64, err error) {
 	return first, last, nil
 }
 
+func (*memoryLog) FreeDeleted(context.Context, uint64) error { return nil }
+
 func (l *memoryLog) DeleteRange(first, last uint64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
