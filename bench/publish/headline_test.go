@@ -65,7 +65,7 @@ func TestConclusionsQuoteTheTables(t *testing.T) {
 	findings, _, _ := strings.Cut(page, "\n## ")
 	_, pause, _ := strings.Cut(page, "**Losing a data centre pauses")
 	pause, _, _ = strings.Cut(pause, "**")
-	figurePattern := regexp.MustCompile(`\b(\d+\.\d+|\d{3}) ms|\b(\d,\d\d[1-9])\b`)
+	figurePattern := regexp.MustCompile(`\b(\d+\.\d+|\d{3}) ms|\b(\d{1,2},\d\d[1-9])\b`)
 	for name, text := range map[string]string{"the findings": findings, "the pause": pause, readmePath: read(readmePath)} {
 		figures := figurePattern.FindAllStringSubmatch(text, -1)
 		if len(figures) == 0 {
