@@ -14,6 +14,7 @@ set -eu
 case $1 in
 --number) echo "${NUMBER:-0.2.0}"; exit ;;
 --checks) printf '%s\n' test fuzz:a fuzz:b; exit ;;
+--tests) if [ "$2" = test ]; then echo .; else echo "^${2#fuzz:}_"; fi; exit ;;
 fuzz:*) [ "$FUZZTIME" = 10s ] ;;
 files) echo program >"$RELEASE_FILES/program" ;;
 record) echo "new${CI:-}" | tee lab/release/testdata/api >lab/system/testdata/released/new ;;
@@ -100,6 +101,16 @@ func TestReleaseRunsWhatHasNotPassed(t *testing.T) {
 		"uncommitted file": {{"touch a; " + release, "", "?? a", false}},
 		"second run":       {{"AT=test DO=.ci/release " + release, "test", "another .ci/release", false}},
 		"released number":  {{"NUMBER=0.1.0 " + release, everyCheck + " files", "Nothing was recorded", true}},
+		"changed test": {
+			{rehearse, everyCheck + " files", passed, true},
+			{"touch b_test.go; git add .; git commit -m b; " + release, "test fuzz:b files record", passed, true},
+		},
+		"failed check left out": {
+			failure,
+			{"SKIP=fuzz " + rehearse, "files", "FAILED, and SKIP then named them:\n  fuzz:b\nThe other", true},
+			{"cat tmp/release/*-dev/FAILED.txt", "", "fuzz:b\n", true},
+			resumed,
+		},
 		"edit during a check": {
 			{"AT=test DO='touch a' " + release, "test", "?? a", false},
 			{"rm a; " + release, everyStep, passed, true},
