@@ -44,14 +44,6 @@ type ClusterState struct {
 	Stored       bool // the placement was read from the control group, not computed at bootstrap
 }
 
-// plannerSettings returns the stored settings, with the rule for balance that every node's planner knows. Two rules
-// would undo each other's moves as the control group's leader changes.
-func (e *ClusterState) plannerSettings() placement.Settings {
-	settings := e.Settings
-	settings.CountReplicas = e.Version < versions.Release9
-	return settings
-}
-
 // Load returns the current snapshot.
 func (d *Directory) Load() *ClusterState {
 	if e := d.value.Load(); e != nil {

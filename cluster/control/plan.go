@@ -143,7 +143,7 @@ func (p *planner) reconcile(ctx context.Context) (busy bool, err error) {
 	}
 	// Take the states and the settings from one snapshot, or a new read-only data centre could be given votes.
 	state := p.directory.Load()
-	settings := state.plannerSettings()
+	settings := state.Settings
 	settings.Space = gathered.Space
 	settings.Origins = gathered.Origins
 	settings.Geography = gathered.Geography

@@ -129,7 +129,7 @@ func (p *poller) combineReports(
 	nodes []placement.Node, polled []groupsResponse,
 ) ([]placement.Group, placement.Settings, nodeReports) {
 	e := p.directory.Load()
-	settings := e.plannerSettings()
+	settings := e.Settings
 	settings.PinnedLeaders = e.PinnedAt(p.host.Clock.Now())
 	settings.Origins = map[placement.ShardID]map[string]float64{}
 	byShard := map[placement.ShardID]placement.Group{}

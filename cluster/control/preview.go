@@ -69,7 +69,7 @@ func (g *Control) Preview(intent placement.Intent) (placement.Forecast, error) {
 }
 
 func (g *Control) previewSettings(e *ClusterState) placement.Settings {
-	settings := e.plannerSettings()
+	settings := e.Settings
 	settings.Space = g.space.Load()
 	return settings
 }

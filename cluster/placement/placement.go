@@ -159,7 +159,7 @@ type Settings struct {
 	Blame Blame `json:"-"`
 	// If set, Space keeps replicas from disks that have no room for them. It is measured, not stored.
 	Space *Space `json:"-"`
-	// CountReplicas gives every replica the same weight, as the planner of release 0.8 does. It is not stored.
+	// CountReplicas gives every replica the same weight, for the placement of a new cluster. It is not stored.
 	CountReplicas bool `json:"-"`
 	// PinnedLeaders holds the leaders that an operator has recently pinned.
 	PinnedLeaders map[ShardID]string `json:"-"`

@@ -18,19 +18,21 @@ const (
 	Release7 = 41
 	// Release8 added reads that go around a slow or cut link.
 	Release8 = 42
-	// Release9 is the current release. Anything that a node of Release8 would misread waits for it.
+	// Release9 added balancing by slots, and batch traces whose titles have another separator.
 	Release9 = 43
+	// Release10 is the current release. Anything that a node of Release9 would misread waits for it.
+	Release10 = 44
 
 	// Oldest is the version of the previous release, the only other one that works beside this build. A lower stored
 	// version counts as this one.
-	Oldest = Release8
+	Oldest = Release9
 	// Newest is the version of this build.
-	Newest = Release9
+	Newest = Release10
 )
 
 // Earlier returns the versions of all releases before this build, oldest first.
 func Earlier() []int {
-	return []int{Release1, Release2, Release3, Release4, Release5, Release6, Release7, Release8}
+	return []int{Release1, Release2, Release3, Release4, Release5, Release6, Release7, Release8, Release9}
 }
 
 // Protocol returns the version of the protocol between nodes that came with a cluster version. Each release has its

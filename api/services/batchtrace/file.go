@@ -56,12 +56,11 @@ type survey struct {
 }
 
 // surveyFile reads a file until its end or its first fault. It returns an error only if reading it again may succeed.
-// separators lists those that a table below a title may have, besides that of the title.
-func surveyFile(file io.Reader, workflow string, received time.Time, separators string) (s survey, err error) {
+func surveyFile(file io.Reader, workflow string, received time.Time) (s survey, err error) {
 	if workflow == currentWorkflow {
 		s.Reference = referencePrefix + received.UTC().Format(timeLayout)
 	}
-	code, err := s.read(tabular.NewMailboxReader(file, maxFileBytes), workflow, separators)
+	code, err := s.read(tabular.NewMailboxReader(file, maxFileBytes), workflow)
 	switch {
 	case err == io.EOF, errors.Is(err, tabular.ErrNotCSV), service.IsCorruptGzip(err):
 		code = fileNoCSV
@@ -87,9 +86,7 @@ func (s *survey) resume(file io.Reader) (*tabular.Reader, error) {
 }
 
 // readPastTitles returns the file's header, or its first row if it has none, and the titles above it.
-func (s *survey) readPastTitles(
-	in *tabular.Reader, workflow, separators string,
-) (header tabular.Row, titles []tabular.Row, err error) {
+func (s *survey) readPastTitles(in *tabular.Reader, workflow string) (header tabular.Row, titles []tabular.Row, err error) {
 	isHeader := func(cells []string) bool {
 		if workflow == currentWorkflow && parseLayout(cells) != nil {
 			return true
@@ -97,7 +94,7 @@ func (s *survey) readPastTitles(
 		return isOriginalHeader(cells) // in a file of the current form, it has a code of its own
 	}
 	detected, _ := in.Separator()
-	if titles, err = in.SkipTitles(isHeader, separators); err != nil {
+	if titles, err = in.SkipTitles(isHeader, tabular.MailboxSeparators); err != nil {
 		return header, nil, err
 	}
 	if separator, _ := in.Separator(); separator != detected {
@@ -130,8 +127,8 @@ func (s *survey) describesPerson(row tabular.Row) bool {
 }
 
 // read checks the header, counts the rows and returns the file's code. It returns io.EOF for an empty file.
-func (s *survey) read(in *tabular.Reader, workflow, separators string) (code string, err error) {
-	header, titles, err := s.readPastTitles(in, workflow, separators)
+func (s *survey) read(in *tabular.Reader, workflow string) (code string, err error) {
+	header, titles, err := s.readPastTitles(in, workflow)
 	if err != nil {
 		return "", err
 	}

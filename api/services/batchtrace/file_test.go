@@ -27,7 +27,7 @@ const columnNames = "UNIQUE REFERENCE,NHS_NO,FAMILY_NAME,GIVEN_NAME,OTHER_GIVEN_
 var received = time.Date(2026, 11, 4, 9, 30, 1, 0, time.UTC)
 
 func surveyOriginal(file io.Reader) (survey, error) {
-	return surveyFile(file, originalWorkflow, received, tabular.MailboxSeparators)
+	return surveyFile(file, originalWorkflow, received)
 }
 
 func TestFileCodesOfTheCurrentForm(t *testing.T) {
@@ -49,7 +49,7 @@ func TestFileCodesOfTheCurrentForm(t *testing.T) {
 		{columnNames + strings.Repeat("\n,x", maxRows+1), "06", 0},
 		{"NHS_NO,UNIQUE REFERENCE\nx,a\ny,a", "08", 0},
 	} {
-		s, err := surveyFile(strings.NewReader(c.file), currentWorkflow, received, tabular.MailboxSeparators)
+		s, err := surveyFile(strings.NewReader(c.file), currentWorkflow, received)
 		if err != nil || s.Code != c.code || s.Rows != c.rows || s.Reference != "MPTREQ_20261104093001" {
 			t.Errorf("%.100q: %+v, %v; want %s", c.file, s, err, c.code)
 		}
@@ -75,7 +75,7 @@ func TestTitlesAboveTheHeader(t *testing.T) {
 		{originalWorkflow, "Oak ward\n" + head + "1\n" + row, "00"},
 		{originalWorkflow, "Oak ward\n" + head + "2\n" + row, "04"},
 	} {
-		s, err := surveyFile(strings.NewReader(c.file), c.workflow, received, tabular.MailboxSeparators)
+		s, err := surveyFile(strings.NewReader(c.file), c.workflow, received)
 		if err != nil || s.Code != c.code {
 			t.Errorf("%.80q: %+v, %v; want %s", c.file, s, err, c.code)
 		}
@@ -89,11 +89,6 @@ func TestTitlesAboveTheHeader(t *testing.T) {
 		if first, err := in.Next(); s.Rows != 1 || !slices.Equal(first.Cells, strings.Split(row, ",")) {
 			t.Errorf("%.80q: %d rows, the first of which is %q, %v", c.file, s.Rows, first.Cells, err)
 		}
-	}
-	// An older node would continue this file with the title's separator.
-	s, err := surveyFile(strings.NewReader("Oak ward\n"+semicolons), currentWorkflow, received, "")
-	if err != nil || s.Code != fileNoCSV {
-		t.Errorf("beside an older node: %+v, %v", s, err)
 	}
 }
 
@@ -109,7 +104,7 @@ func TestFurtherColumnsDoNotChangeATrace(t *testing.T) {
 		{columnNames + ",Ward", row + strings.Repeat(",", 18) + "Oak", ""},
 		{"Unique reference,Notes,Forename,Patient Surname,Sex,DOB", "a,seen,Ida,Hart,2,19750423", ""},
 	} {
-		s, err := surveyFile(strings.NewReader(c.header+"\n"+c.row), currentWorkflow, received, tabular.MailboxSeparators)
+		s, err := surveyFile(strings.NewReader(c.header+"\n"+c.row), currentWorkflow, received)
 		got, fault := request{strings.Split(c.row, ","), s.Layout}.parse()
 		want, _ := request{strings.Split(row+","+c.postcode, ","), currentLayout()}.parse()
 		if s.Code != fileOK || !reflect.DeepEqual(got, want) {
@@ -217,7 +212,7 @@ func FuzzTraceFile(f *testing.F) {
 		if current {
 			workflow, columns = currentWorkflow, outColumns+1
 		}
-		s, err := surveyFile(bytes.NewReader(file), workflow, received, tabular.MailboxSeparators)
+		s, err := surveyFile(bytes.NewReader(file), workflow, received)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -17,7 +17,6 @@ import (
 	"vertebra/api/framework/tabular"
 	"vertebra/api/framework/txn"
 	"vertebra/cluster/background"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -102,7 +101,7 @@ func (s *server) turn(ctx context.Context, l service.InboundMessage) error {
 	case p.Replied:
 		return nil
 	case p.Code == "":
-		if p.survey, err = surveyFile(l.Body, l.Workflow, l.Arrived, s.separators()); err != nil {
+		if p.survey, err = surveyFile(l.Body, l.Workflow, l.Arrived); err != nil {
 			return err
 		}
 		l.RedeliverAfter(0)
@@ -134,15 +133,6 @@ func (s *server) turn(ctx context.Context, l service.InboundMessage) error {
 	old := *p
 	p.Replied, p.Parts = true, 0
 	return s.save(ctx, c, old.dropParts)
-}
-
-// separators returns the separators that a table below a title may have. An older node that continued the file would
-// take the separator from the title.
-func (s *server) separators() string {
-	if !s.env.Supports(versions.Release9) {
-		return ""
-	}
-	return tabular.MailboxSeparators
 }
 
 // matchPart matches the next rows, and stores their results as one part.
