@@ -122,11 +122,3 @@ func Encode(blocks ...*pem.Block) (text []byte) {
 	}
 	return text
 }
-
-// decodePlain returns the blocks that encoding/pem finds by itself.
-func decodePlain(data []byte) (blocks []*pem.Block) {
-	for block, rest := pem.Decode(data); block != nil; block, rest = pem.Decode(rest) {
-		blocks = append(blocks, block)
-	}
-	return blocks
-}

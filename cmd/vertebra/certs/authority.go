@@ -20,7 +20,7 @@ type authority struct{ watched[trustStore] }
 func newAuthority(file, revokedFile string, listed bool, log *slog.Logger) *authority {
 	return &authority{watched[trustStore]{
 		files: []string{file, revokedFile}, log: log,
-		read: func(r pemfile.Reader) (trustStore, error) { return readTrusted(r, file, revokedFile, listed) },
+		read: func() (trustStore, error) { return readTrusted(file, revokedFile, listed) },
 		onReload: func(t trustStore) {
 			log.Info("reloaded the CAs and CRLs", "file", file, "cas", len(t.authorities), "crls", len(t.lists),
 				"revoked", len(t.revoked))
@@ -38,12 +38,10 @@ type trustStore struct {
 	known       map[string]bool
 	// lists holds the validity period of each CRL, without its entries.
 	lists []*x509.RevocationList
-	// obscured holds the keys of revoked that only obscured lists have; see readRevoked.
-	obscured map[string]bool
 }
 
-func readTrusted(r pemfile.Reader, file, revokedFile string, listed bool) (t trustStore, err error) {
-	t.authorities, err = r.Certificates(file)
+func readTrusted(file, revokedFile string, listed bool) (t trustStore, err error) {
+	t.authorities, err = pemfile.Certificates(file)
 	if err != nil {
 		return t, invalid(err)
 	}
@@ -51,7 +49,7 @@ func readTrusted(r pemfile.Reader, file, revokedFile string, listed bool) (t tru
 	for _, c := range t.authorities {
 		t.known[string(c.Raw)] = true
 	}
-	if err := t.readRevoked(r, revokedFile, listed); err != nil {
+	if err := t.readRevoked(revokedFile, listed); err != nil {
 		return t, err
 	}
 	t.findPaths(t.authorities)
@@ -68,27 +66,17 @@ func invalid(err error) error {
 
 // readRevoked reads a file of CRLs, each of which must be signed by one of the CAs. A missing file is an error only if
 // listed is true.
-//
-// A list is obscured if encoding/pem skips it, as releases before 0.8 do. It revokes like any other, but must not stop a
-// node from starting after an upgrade.
-func (t *trustStore) readRevoked(r pemfile.Reader, path string, listed bool) error {
-	t.revoked, t.obscured = map[string]time.Time{}, map[string]bool{}
-	blocks, err := r.Blocks(path)
+func (t *trustStore) readRevoked(path string, listed bool) error {
+	t.revoked = map[string]time.Time{}
+	blocks, err := pemfile.Blocks(path)
 	if errors.Is(err, os.ErrNotExist) && !listed {
 		return nil
 	}
 	if err != nil {
 		return invalid(err)
 	}
-	plain, err := pemfile.PlainContents(path)
-	if err != nil {
-		return fmt.Errorf("%w: %v", ErrInvalid, err) // callers take os.ErrNotExist for the absence of the CA
-	}
 	for _, block := range blocks {
-		obscured := !plain[string(block.Bytes)]
-		err := t.addList(block.Bytes, obscured)
-		tolerated := obscured && r.Flaw(path, err) == nil
-		if err != nil && !tolerated {
+		if err := t.addList(block.Bytes); err != nil {
 			return fmt.Errorf("%w: %s: %w", ErrInvalid, path, err)
 		}
 	}
@@ -98,7 +86,7 @@ func (t *trustStore) readRevoked(r pemfile.Reader, path string, listed bool) err
 	return nil
 }
 
-func (t *trustStore) addList(der []byte, obscured bool) error {
+func (t *trustStore) addList(der []byte) error {
 	list, err := x509.ParseRevocationList(der)
 	if err != nil && strings.Contains(err.Error(), "unsupported crl version") { // crypto/x509 has no value for it
 		return fmt.Errorf("%w: the CA must issue version 2, for which OpenSSL needs the setting crlnumber", err)
@@ -111,13 +99,7 @@ func (t *trustStore) addList(der []byte, obscured bool) error {
 	}
 	for _, entry := range list.RevokedCertificateEntries {
 		name := revokedName(list.RawIssuer, entry.SerialNumber.Bytes())
-		since, known := t.revoked[name]
-		t.revoked[name] = earliest(since, invalidFrom(entry))
-		if !obscured {
-			delete(t.obscured, name)
-		} else if !known {
-			t.obscured[name] = true
-		}
+		t.revoked[name] = earliest(t.revoked[name], invalidFrom(entry))
 	}
 	t.lists = append(t.lists, &x509.RevocationList{ThisUpdate: list.ThisUpdate, NextUpdate: list.NextUpdate})
 	return nil

@@ -23,6 +23,6 @@
 //   - Key pairs, CAs and CRLs are reloaded when their files change. A CA file may hold two CAs during a rotation.
 //   - If a changed file is unusable, the previous version stays in use. Examples are a mismatched key, a certificate
 //     for another node, and one outside its validity period. Operators replace files one at a time, and a mistake must
-//     not stop a running node.
+//     not stop a running node. [Open] rejects such a file, because the rest of it may trust too much.
 //   - All methods are safe for concurrent use.
 package certs

@@ -122,15 +122,15 @@ func TestEveryFileWorksInEverySavedForm(t *testing.T) {
 			writeText(t, file, save(readText(t, file)))
 		}
 		folder, openErr := open(dir, "n1")
-		proxy, proxyErr := OpenProxy(dir+"/nodes-ca.pem", dir+"/n1.pem", dir+"/n1.key", slog.New(slog.DiscardHandler))
+		_, proxyErr := OpenProxy(dir+"/nodes-ca.pem", dir+"/n1.pem", dir+"/n1.key", slog.New(slog.DiscardHandler))
 		_, clientErr := Client(dir, Gateway)
 		_, extendErr := Extend(dir, options("n2"))
 		if err := errors.Join(openErr, proxyErr, clientErr, extendErr, revoke()); err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
 		_, problems := folder.Validities()
-		if len(problems) > 0 || proxy.flaw != nil {
-			t.Errorf("%s: %v, %v", name, problems, proxy.flaw)
+		if len(problems) > 0 {
+			t.Errorf("%s: %v", name, problems)
 		}
 		plain := x509.NewCertPool().AppendCertsFromPEM([]byte(readText(t, dir+"/nodes-ca.pem")))
 		if err := pemfile.CheckPlain(dir + "/nodes-ca.pem"); plain != (err == nil) {
@@ -139,7 +139,7 @@ func TestEveryFileWorksInEverySavedForm(t *testing.T) {
 	}
 }
 
-func TestFlawedFileStartsANodeButIsNotReloaded(t *testing.T) {
+func TestStartRejectsWhatAReloadRejects(t *testing.T) {
 	dir, other := makeFolder(t, options("n1")), makeFolder(t, options("n1"))
 	for _, d := range []string{dir, other} {
 		if err := Revoke(d, "clients", []string{Gateway}, time.Now(), rand.Reader); err != nil {
@@ -154,72 +154,22 @@ func TestFlawedFileStartsANodeButIsNotReloaded(t *testing.T) {
 			texts = append(texts, "\ufeff"+readText(t, filepath.Join(other, name))+whole)
 		}
 		for _, text := range texts {
-			running, runningErr := open(dir, "n1")
-			writeText(t, file, text)
-			started, err := open(dir, "n1")
-			if err := errors.Join(runningErr, err); err != nil {
+			running, err := open(dir, "n1")
+			if err != nil {
 				t.Fatal(err)
 			}
-			for _, folder := range []*Directory{running, started} {
-				_, problems := folder.Validities()
-				err := errors.Join(problems...)
-				if !strings.Contains(fmt.Sprint(err), name) || errors.Is(err, ErrFlawed) != (folder == started) {
-					t.Errorf("%s: got %v", name, err)
-				}
+			writeText(t, file, text)
+			if _, problems := running.Validities(); !strings.Contains(fmt.Sprint(problems), name) {
+				t.Errorf("%s: a running node reports %v", name, problems)
+			}
+			if _, err := open(dir, "n1"); !strings.Contains(fmt.Sprint(err), name) {
+				t.Errorf("%s: a starting node got %v", name, err)
 			}
 			writeText(t, file, whole)
-			if _, problems := started.Validities(); len(problems) > 0 {
+			if _, problems := running.Validities(); len(problems) > 0 {
 				t.Errorf("after the repair: %v", problems)
 			}
 		}
-	}
-}
-
-// A list that encoding/pem skips revokes its certificates, but prevents no start.
-func TestObscuredCRLIsEnforced(t *testing.T) {
-	dir, other := makeFolder(t, options("n1", "n2", "n3")), makeFolder(t, options("n1"))
-	revoking := func(dir, node string) string {
-		defer os.Remove(dir + "/nodes-crl.pem")
-		if err := Revoke(dir, "nodes", []string{node}, time.Now(), rand.Reader); err != nil {
-			t.Fatal(err)
-		}
-		return readText(t, dir+"/nodes-crl.pem")
-	}
-	lists := "\ufeff" + revoking(dir, "n1") + revoking(dir, "n3")
-	revoked, err := pemfile.LoadKeyPair(dir+"/n1.pem", dir+"/n1.key")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for name, text := range map[string]string{"alone": lists, "beside a foreign list": lists + "\ufeff" + revoking(other, "n1")} {
-		writeText(t, dir+"/nodes-crl.pem", text)
-		for _, node := range []string{"n1", "n2"} {
-			folder, err := open(dir, node)
-			if err != nil {
-				t.Errorf("%s: %s does not start: %v", name, node, err)
-				continue
-			}
-			if !folder.Peer().Trust().Revoked(revoked.Leaf) {
-				t.Errorf("%s: %s trusts the revoked certificate", name, node)
-			}
-			if _, problems := folder.Validities(); strings.Contains(fmt.Sprint(problems), "is revoked") != (node == "n1") {
-				t.Errorf("%s: %s reports %v", name, node, problems)
-			}
-		}
-		if _, err := open(dir, "n3"); !errors.Is(err, errRevoked) {
-			t.Errorf("%s: a node in an ordinary list got %v", name, err)
-		}
-	}
-}
-
-func TestOneFlawDoesNotHideAnother(t *testing.T) {
-	dir := makeFolder(t, options("n1"))
-	for _, file := range []string{dir + "/n1.pem", dir + "/n1.key"} {
-		writeText(t, file, readText(t, file)+"-----BEG")
-	}
-	folder, err := open(dir, "n1")
-	_, problems := folder.Validities()
-	if text := fmt.Sprint(problems); strings.Count(text, "n1.pem") != 1 || strings.Count(text, "n1.key") != 1 {
-		t.Errorf("got %s, %v", text, err)
 	}
 }
 
@@ -290,7 +240,6 @@ func TestRevocationFollowsIssuers(t *testing.T) {
 		"both paths":             {chain + cross, stolen + listOf(t, otherRoot, crossed, late), late},
 		"an expired predecessor": {chain + bundleOf(expired), stolen, early},
 		"an expired revoked CA":  {bundleOf(root, expired, cards), listOf(t, root, expired, early), early},
-		"a flawed CA file":       {chain + chain[:100], stolen, early},
 	} {
 		dir := t.TempDir()
 		writeText(t, dir+"/ca", test.cas)

@@ -86,18 +86,15 @@ func (f *Directory) pair(name string, log *slog.Logger, check func(*x509.Certifi
 func newPair(certificateFile, keyFile string, log *slog.Logger, check func(*x509.Certificate, *x509.CertPool) error) *pair {
 	return &pair{watched[*tls.Certificate]{
 		files: []string{certificateFile, keyFile}, retry: true, log: log,
-		read: func(r pemfile.Reader) (*tls.Certificate, error) {
+		read: func() (*tls.Certificate, error) {
 			if err := sealed.CheckPrivate(keyFile); err != nil {
 				return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
 			}
-			certificate, err := r.KeyPair(certificateFile, keyFile)
+			certificate, err := pemfile.LoadKeyPair(certificateFile, keyFile)
 			if err != nil {
 				return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
 			}
 			err = check(certificate.Leaf, pemfile.Pool(chainOf(certificate)[1:]))
-			if errors.Is(err, errDistrusted) { // does not prevent a start
-				return certificate, r.Flaw(certificateFile, err)
-			}
 			if err != nil {
 				return nil, fmt.Errorf("%w: %s: %w", ErrInvalid, certificateFile, err)
 			}
@@ -126,9 +123,6 @@ func (f *Directory) checkPeer(node string, c *x509.Certificate, between *x509.Ce
 		return fmt.Errorf("is for %v and this node is %s", c.URIs, name)
 	}
 	trust := f.nodes.get()
-	if trust.isListed(c) && !trust.obscured[nameOf(c)] {
-		return errRevoked
-	}
 	for _, usage := range []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth} {
 		chains, err := c.Verify(x509.VerifyOptions{
 			Roots: trust.roots, Intermediates: between, CurrentTime: f.now(), KeyUsages: []x509.ExtKeyUsage{usage},
@@ -137,13 +131,11 @@ func (f *Directory) checkPeer(node string, c *x509.Certificate, between *x509.Ce
 			return err
 		}
 		if !trust.trusts(chains) {
-			return errDistrusted
+			return errRevoked
 		}
 	}
 	return nil
 }
-
-var errDistrusted = errors.New("it or its CA is revoked, so other nodes reject it")
 
 // Peer returns the TLS configuration for connections between nodes.
 func (f *Directory) Peer() *transport.TLS {

@@ -11,7 +11,7 @@ import (
 )
 
 // errRevoked means that an otherwise valid certificate has been revoked.
-var errRevoked = errors.New("certs: certificate revoked")
+var errRevoked = errors.New("the certificate or its CA is revoked")
 
 // Listener wraps a client listener to track its connections, so that [Directory.Recheck] can close them. It returns l if
 // client certificates are not required.

@@ -14,7 +14,6 @@ import (
 type Proxy struct {
 	config      *tls.Config
 	authorities []Validity
-	flaw        error // why part of the CA file is unused
 	own         *pair // nil without a certificate
 }
 
@@ -23,7 +22,7 @@ type Proxy struct {
 func OpenProxy(caFile, certificateFile, keyFile string, log *slog.Logger) (*Proxy, error) {
 	p := &Proxy{config: &tls.Config{MinVersion: tls.VersionTLS12}}
 	if caFile != "" {
-		if err := p.trust(caFile, log); err != nil {
+		if err := p.trust(caFile); err != nil {
 			return nil, err
 		}
 	}
@@ -44,16 +43,13 @@ func OpenProxy(caFile, certificateFile, keyFile string, log *slog.Logger) (*Prox
 }
 
 // trust loads a CA file.
-func (p *Proxy) trust(file string, log *slog.Logger) error {
-	cas := watched[[]*x509.Certificate]{
-		files: []string{file}, log: log,
-		read: func(r pemfile.Reader) ([]*x509.Certificate, error) { return r.Certificates(file) },
-	}
-	if err := cas.load(); err != nil {
+func (p *Proxy) trust(file string) error {
+	cas, err := pemfile.Certificates(file)
+	if err != nil {
 		return invalid(err)
 	}
-	p.config.RootCAs, p.flaw = pemfile.Pool(cas.last), cas.flaw
-	for i, c := range cas.last {
+	p.config.RootCAs = pemfile.Pool(cas)
+	for i, c := range cas {
 		p.authorities = append(p.authorities, Validity{File: file, Number: i + 1, NotBefore: c.NotBefore, NotAfter: c.NotAfter})
 	}
 	return nil
@@ -73,5 +69,5 @@ func (p *Proxy) Validities() ([]Validity, []error) {
 		return nil, nil
 	}
 	own, err := p.own.terms()
-	return slices.Concat(p.authorities, own), appendError(appendError(nil, p.flaw), err)
+	return slices.Concat(p.authorities, own), appendError(nil, err)
 }

@@ -29,7 +29,7 @@ func Revoke(dir, authority string, names []string, now time.Time, random io.Read
 	}
 	for _, name := range names {
 		file := filepath.Join(dir, name+".pem")
-		blocks, err := pemfile.Reader{}.Blocks(file)
+		blocks, err := pemfile.Blocks(file)
 		if err != nil {
 			return invalid(err)
 		}
@@ -58,7 +58,7 @@ func Revoke(dir, authority string, names []string, now time.Time, random io.Read
 // revokedBefore returns the entries of the first CRL in a file, which by must have signed. It also returns the rest of
 // the file, which holds the other CA's CRL during a rotation.
 func revokedBefore(path string, by *x509.Certificate) (entries []x509.RevocationListEntry, others []byte, err error) {
-	blocks, err := pemfile.Reader{}.Blocks(path)
+	blocks, err := pemfile.Blocks(path)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, nil, nil
 	}

@@ -15,7 +15,6 @@ import (
 	"testing"
 	"time"
 
-	"vertebra/api/framework/pemfile"
 	"vertebra/cluster/membership"
 )
 
@@ -242,7 +241,7 @@ func TestRevokeKeepsOtherCRLs(t *testing.T) {
 		}
 	}
 	revoke(dir, "n2")
-	trust, err := readTrusted(pemfile.Reader{}, filepath.Join(dir, "nodes-ca.pem"), filepath.Join(dir, "nodes-crl.pem"), true)
+	trust, err := readTrusted(filepath.Join(dir, "nodes-ca.pem"), filepath.Join(dir, "nodes-crl.pem"), true)
 	if err != nil || len(trust.revoked) != 3 {
 		t.Errorf("%d certificates are revoked, want 3: %v", len(trust.revoked), err)
 	}

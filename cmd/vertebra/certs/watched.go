@@ -1,30 +1,22 @@
 package certs
 
 import (
-	"errors"
-	"fmt"
 	"log/slog"
 	"os"
 	"slices"
 	"sync"
-
-	"vertebra/api/framework/pemfile"
 )
-
-// ErrFlawed is wrapped by the report of a file that the node uses although a reload would reject it.
-var ErrFlawed = errors.New("a file is in use despite a flaw")
 
 // watched caches a value that is parsed from files, and reloads it when they change. If the reload fails, the previous
 // value stays in use: operators replace files one at a time, and a mistake must not stop a running node.
 //
-// The first load has no previous value, so it salvages what it can and reports the flaw. The flawed file is tolerated
-// until it changes, so that it does not hold up the others: a damaged CA file must not block a new CRL.
+// The first load has no previous value, so a node does not start with files that a reload would reject.
 //
 // Each access costs one stat per file, which is negligible compared with a TLS handshake.
 type watched[T any] struct {
 	// files lists the inputs of read. Creating or removing one counts as a change.
 	files []string
-	read  func(pemfile.Reader) (T, error)
+	read  func() (T, error)
 	// retry retries a failed reload on every access, even if the files are unchanged. It is set when the outcome also
 	// depends on the time or on the trusted CAs.
 	retry bool
@@ -38,27 +30,22 @@ type watched[T any] struct {
 	seen    []stamp // the files that last was read from
 	tried   []stamp // the files whose failure was last logged
 	problem error   // why the current files failed to load
-	flaw    error   // what is wrong with the files that last was read from
 }
 
 // load reads the files for the first time.
 func (w *watched[T]) load() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.adopt(stampsOf(w.files), w.files)
+	return w.adopt(stampsOf(w.files))
 }
 
-// adopt reads the files, and tolerates flaws in those that are lenient. It changes nothing if it fails.
-func (w *watched[T]) adopt(now []stamp, lenient []string) error {
-	value, flaw, err := pemfile.Salvage(w.read, lenient...)
+// adopt reads the files. It changes nothing if it fails.
+func (w *watched[T]) adopt(now []stamp) error {
+	value, err := w.read()
 	if err != nil {
 		return err
 	}
-	w.last, w.seen, w.tried, w.flaw = value, now, nil, nil
-	if flaw != nil {
-		w.flaw = fmt.Errorf("%w; fix it: %w", ErrFlawed, flaw)
-		w.log.Warn(ErrFlawed.Error(), "error", flaw)
-	}
+	w.last, w.seen, w.tried = value, now, nil
 	return nil
 }
 
@@ -68,26 +55,20 @@ func (w *watched[T]) get() T {
 	return now
 }
 
-// refresh is like get, but also returns the error if the current files fail to load or are flawed.
+// refresh is like get, but also returns the error if the current files fail to load.
 func (w *watched[T]) refresh() (T, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	now := stampsOf(w.files)
 	if slices.EqualFunc(now, w.seen, stamp.same) {
 		w.tried, w.problem = nil, nil
-		return w.last, w.flaw
+		return w.last, nil
 	}
 	tried := slices.EqualFunc(now, w.tried, stamp.same)
 	if tried && !w.retry {
 		return w.last, w.problem
 	}
-	var lenient []string
-	for i, file := range w.files {
-		if w.flaw != nil && now[i].same(w.seen[i]) {
-			lenient = append(lenient, file)
-		}
-	}
-	err := w.adopt(now, lenient)
+	err := w.adopt(now)
 	w.problem = err
 	if err != nil {
 		if !tried {
@@ -97,7 +78,7 @@ func (w *watched[T]) refresh() (T, error) {
 		return w.last, err
 	}
 	w.onReload(w.last)
-	return w.last, w.flaw
+	return w.last, nil
 }
 
 // stamp identifies a version of a file. info is nil if the file does not exist.

@@ -3,7 +3,6 @@ package node
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -53,7 +52,7 @@ var (
 		"1 if the status has a note about the expiry of a certificate or CRL, 2 if it is a risk, and otherwise 0.",
 		[]string{"file", "number"}, nil)
 	badFilesMetric = prometheus.NewDesc("vertebra_certs_bad_files",
-		"Certificate, CRL and key files that cannot be reloaded, or are in use despite a flaw.", nil, nil)
+		"Certificate, CRL and key files that cannot be reloaded.", nil, nil)
 )
 
 // Describe implements prometheus.Collector.
@@ -99,10 +98,7 @@ const urgentExpiry = 3 * 24 * time.Hour
 func (c certificates) notices() (found []placement.Problem) {
 	terms, refused := c.validities()
 	for _, err := range refused {
-		text := err.Error()
-		if !errors.Is(err, certs.ErrFlawed) {
-			text = "cannot reload a changed file; fix it before the node restarts: " + text
-		}
+		text := "cannot reload a changed file; fix it before the node restarts: " + err.Error()
 		found = append(found, placement.Problem{Severity: placement.Risk, Kind: placement.KindCertificateFile, Text: text})
 	}
 	now := c.now()
