@@ -124,7 +124,7 @@ func checkRejected(t *testing.T, rejected *cluster.Node, others []*cluster.Node,
 	Pause(t, 5*time.Second)
 	for _, other := range others {
 		for from, to := range map[*cluster.Node]*cluster.Node{rejected: other, other: rejected} {
-			_, err := from.Host().Peers.Call(t.Context(), to.Host().Server, shard.CallHealth, nil)
+			_, err := from.Host().Peers.Call(t.Context(), to.Host().Server, shard.CallClock, nil)
 			if err == nil {
 				t.Errorf("%s can call %s", from.Identity().Node, to.Identity().Node)
 			}

@@ -26,7 +26,6 @@ type nodeMetrics struct {
 	cacheHits        *prometheus.Desc
 	cacheMisses      *prometheus.Desc
 	peersRejected    *prometheus.Desc
-	peersRefused     *prometheus.Desc
 	peersReceived    *prometheus.Desc
 	indexQueue       *prometheus.Desc
 	indexLag         *prometheus.Desc
@@ -34,7 +33,6 @@ type nodeMetrics struct {
 	indexSegments    *prometheus.Desc
 	indexDisk        *prometheus.Desc
 	indexRemaining   *prometheus.Desc
-	indexRefused     *prometheus.Desc
 	readOnly, slow   *prometheus.Desc
 	clockAhead       *prometheus.Desc
 	diskFree         *prometheus.Desc
@@ -80,7 +78,6 @@ func newNodeMetrics(table *shard.Table, sources metricSources) *nodeMetrics {
 		readAmp:        desc("vertebra_storage_read_amplification_runs", "Sorted runs that a read may have to look at.", "store"),
 		cacheHits:      desc("vertebra_storage_cache_hits_total", "Hits by cache: block, record or sketch.", "cache"),
 		cacheMisses:    desc("vertebra_storage_cache_misses_total", "Misses by cache.", "cache"),
-		peersRefused:   desc("vertebra_transport_refused_connections", "Deprecated: use vertebra_transport_rejected_connections_total.", "reason"),
 		peersRejected:  desc("vertebra_transport_rejected_connections_total", "Peer connections that were rejected or closed, by reason: a failed handshake, an unexpected node, or a certificate that is no longer trusted.", "reason"),
 		peersReceived:  desc("vertebra_transport_received_bytes_total", "Bytes received from other nodes, by kind: messages, which include the raft log, or copies.", "kind"),
 		indexQueue:     desc("vertebra_index_queue_documents", "Documents that bleve does not have yet."),
@@ -88,7 +85,6 @@ func newNodeMetrics(table *shard.Table, sources metricSources) *nodeMetrics {
 		indexDocuments: desc("vertebra_index_live_documents", "Documents in bleve."),
 		indexSegments:  desc("vertebra_index_bleve_segments", "Segments of bleve's index."),
 		indexDisk:      desc("vertebra_index_disk_bytes", "Size of bleve's index on disk."),
-		indexRefused:   desc("vertebra_index_refused_writes", "Always 0: no write waits for the search index."),
 		indexRemaining: desc("vertebra_index_remaining_seconds", "Estimated time until the search index catches up; 0 if it is keeping up."),
 	}
 }
@@ -103,7 +99,7 @@ func (m *nodeMetrics) Describe(to chan<- *prometheus.Desc) {
 	}
 	for _, d := range []*prometheus.Desc{
 		m.visible, m.applied, m.queuedPayloads, m.leading, m.diskBytes, m.written, m.readAmp, m.cacheHits, m.cacheMisses,
-		m.peersRejected, m.peersRefused, m.indexQueue, m.indexLag, m.indexDocuments, m.indexSegments, m.indexDisk, m.indexRefused, m.indexRemaining,
+		m.peersRejected, m.indexQueue, m.indexLag, m.indexDocuments, m.indexSegments, m.indexDisk, m.indexRemaining,
 		m.readOnly, m.slow, m.clockAhead, m.diskFree, m.roundTrip, m.lag, m.leases, m.declinesLeases,
 		m.sealedFiles, m.sealedNewest, m.peersReceived,
 	} {
@@ -163,7 +159,6 @@ func (m *nodeMetrics) Collect(to chan<- prometheus.Metric) {
 		for reason, count := range map[string]int64{
 			"handshake": peers.HandshakeFailures, "wrong_peer": peers.WrongPeers, "distrusted": peers.Distrusted,
 		} {
-			gauge(m.peersRefused, float64(count), reason)
 			to <- prometheus.MustNewConstMetric(m.peersRejected, prometheus.CounterValue, float64(count), reason)
 		}
 		for kind, bytes := range map[string]int64{"messages": peers.BytesIn, "copies": peers.StreamBytesIn} {
@@ -176,7 +171,6 @@ func (m *nodeMetrics) Collect(to chan<- prometheus.Metric) {
 	gauge(m.indexDocuments, float64(indexed.Documents))
 	gauge(m.indexSegments, float64(indexed.Segments))
 	gauge(m.indexDisk, float64(indexed.DiskBytes))
-	gauge(m.indexRefused, 0)
 	gauge(m.indexRemaining, m.host.Workers.Indexer.Backlog().Remaining.Seconds())
 	s, err := m.sources.encryption()
 	if err != nil || !s.On {

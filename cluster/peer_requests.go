@@ -93,7 +93,7 @@ func (p *peerServer) dispatch(ctx context.Context, from transport.Peer, kind byt
 		return shard.EncodeResponse(p.table.HandleSearch(ctx, body))
 	case shard.CallExchange, shard.CallJoin, shard.CallGroups, shard.CallOpen, shard.CallStep, shard.CallChecksum, shard.CallSplit, shard.CallMerge:
 		return shard.EncodeResponse(p.handlers.control(ctx, kind, body))
-	case shard.CallHealth, shard.CallMeasure, shard.CallRelay:
+	case shard.CallMeasure, shard.CallRelay:
 		return shard.EncodeResponse(p.handlers.control(ctx, kind, body))
 	case shard.CallOutbox:
 		return shard.EncodeResponse(shard.HandleJSON(body, func(req jobs.OutboxRequest) (jobs.OutboxResponse, error) {

@@ -21,7 +21,7 @@ func startWithoutReplica(t testing.TB) *cluster.Node {
 	nodes := StartCluster(t, 4, func(c *cluster.Config) {
 		c.Shards, c.Voters, c.ReadLeases = 1, 3, true
 		none := func(record.Record) (shard.BatchTxn, bool) { return shard.BatchTxn{}, false }
-		c.Backfills = []cluster.Backfill{{Name: "labels", Since: versions.Release5, Table: record.Pointers, TxnFor: none}}
+		c.Backfills = []cluster.Backfill{{Name: "labels", Table: record.Pointers, TxnFor: none}}
 	})
 	Settle(t, nodes[0])
 	n := nodes[slices.IndexFunc(nodes, func(n *cluster.Node) bool { return n.Table().ShardByID(1).Local() == nil })]

@@ -178,7 +178,7 @@ func TestRecall(t *testing.T) {
 			s.change(prescribed, func(r record.Reader) (record.Mutation, error) {
 				rec, _, _ := r.Get(stored.Key)
 				version = rec.Version
-				subject, update := operations.ProductLotBackfill("", 0).Update(rec)
+				subject, update := operations.ProductLotBackfill("").Update(rec)
 				return txn.Run(r, subject, update)
 			})
 			return version

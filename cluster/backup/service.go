@@ -207,7 +207,7 @@ func (s *Service) up() (servers []string) {
 // probeAll writes a job's marker and makes every live node read it. This rejects a directory that is local to each
 // node, and keys that differ between nodes. A node that does not respond is checked when it is asked to write.
 func (s *Service) probeAll(ctx context.Context, at place, job string) error {
-	if err := at.PutJob(ctx, job, s.clock.Now()); err != nil {
+	if err := at.PutJob(ctx, job); err != nil {
 		return fmt.Errorf("%s cannot write to the archive: %w", nodeOf(s.host.Server), err)
 	}
 	servers, probe := s.up(), at.address(at.JobName(job))

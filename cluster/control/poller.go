@@ -180,6 +180,6 @@ func (p *poller) combineReports(
 		}
 		groups = append(groups, g)
 	}
-	settings.Space = placement.NewSpace(nodes, disks, reports.copies, groups)
+	settings.Space = placement.NewSpace(nodes, disks, reports.copies)
 	return groups, settings, reports
 }

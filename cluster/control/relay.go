@@ -17,8 +17,7 @@ import (
 // the caller's identity. Raft's messages are never relayed; leadership moves instead.
 func isRelayable(kind byte) bool {
 	switch kind {
-	case shard.CallVisible, shard.CallClock, shard.CallHealth, shard.CallRelay, shard.CallSilence,
-		shard.CallPromise, shard.CallHolders:
+	case shard.CallVisible, shard.CallClock, shard.CallRelay, shard.CallSilence, shard.CallPromise, shard.CallHolders:
 		return false
 	}
 	return true

@@ -20,8 +20,6 @@ func (g *Control) HandleRPC(ctx context.Context, kind byte, body []byte) ([]byte
 		return shard.HandleJSON(body, func(req joinRequest) (joinResponse, error) { return g.admitNode(ctx, req) })
 	case shard.CallGroups:
 		return json.Marshal(g.groups())
-	case shard.CallHealth:
-		return json.Marshal(g.Monitor.report())
 	case shard.CallMeasure:
 		return shard.HandleJSON(body, func(req measureRequest) (measureResponse, error) {
 			return g.measureAt(ctx, g.Host.Server, req)

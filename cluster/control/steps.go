@@ -129,8 +129,8 @@ func (x *stepRunner) transfer(ctx context.Context, id shard.ShardID, server plac
 		if err != nil && !errors.Is(err, shard.ErrStep) {
 			return shard.ErrNotLeader
 		}
-		if leader == to {
-			return nil // only a node of 0.8 rejects a hand-over to itself
+		if err == nil && leader == to {
+			return nil
 		}
 		rejection = err
 		return shard.ErrNotLeader // whatever happened, find out which server leads now

@@ -2,7 +2,6 @@ package jobs
 
 import (
 	"vertebra/cluster/shard"
-	"vertebra/cluster/versions"
 	"vertebra/storage"
 	"vertebra/storage/record"
 )
@@ -12,7 +11,6 @@ import (
 func CompressionBackfill() Backfill {
 	return Backfill{
 		Name:  "compression",
-		Since: versions.Release4,
 		Table: record.Demographics,
 		TxnFor: func(patient record.Record) (shard.BatchTxn, bool) {
 			return shard.BatchTxn{Subject: patient.Key.Subject, Rule: compressRecords(patient.Key.Subject)}, true

@@ -40,9 +40,8 @@ type OutboxRequest struct {
 	// Replay, if set, is a target to which events are resent, starting at the time Since.
 	Replay string `json:"replay,omitempty"`
 	Since  int64  `json:"since,omitempty"`
-	// Behind is the event after which this page of the replay starts. Older releases send nil, which replays everything
-	// at once.
-	Behind *EventID `json:"behind,omitempty"`
+	// Behind is the event after which this page of the replay starts.
+	Behind EventID `json:"behind"`
 	// About asks for the recent events of a subject.
 	About string `json:"about,omitempty"`
 }
@@ -54,8 +53,8 @@ type OutboxResponse struct {
 	Replayed int           `json:"replayed,omitempty"`
 	// Behind is the cursor for the next page, or nil after the last.
 	Behind *EventID `json:"behind,omitempty"`
-	// Generation is that of the shard whose letters were listed. Older releases omit it.
-	Generation *uint32 `json:"generation,omitempty"`
+	// Generation is that of the shard whose letters were listed.
+	Generation uint32 `json:"generation"`
 	// NotLeading means that the node is not the shard's leader.
 	NotLeading bool `json:"notLeading,omitempty"`
 }
@@ -90,7 +89,7 @@ func (a *Supervisor) listDeadLetters(ctx context.Context, limit int) (all []Dead
 		if err != nil {
 			return nil, err
 		}
-		if resp.Generation != nil && *resp.Generation != s.Claim().Generation {
+		if resp.Generation != s.Claim().Generation {
 			return nil, shard.ErrMoved
 		}
 		all = append(all, resp.Letters...)
@@ -123,7 +122,7 @@ func (a *Supervisor) ReplayPart(ctx context.Context, to record.Subject, since ti
 		return 0, nil, nil
 	}
 	resp, err := callOutbox(ctx, shards[at],
-		OutboxRequest{Shard: behind.Shard, Replay: string(to), Since: since.UnixMicro(), Behind: &behind})
+		OutboxRequest{Shard: behind.Shard, Replay: string(to), Since: since.UnixMicro(), Behind: behind})
 	if next = resp.Behind; next == nil && at+1 < len(shards) {
 		next = &EventID{Shard: shards[at+1].ID}
 	}
@@ -308,7 +307,7 @@ func (j *jobs) deadLetters(ctx context.Context, limit int) (resp OutboxResponse,
 		return resp, err
 	}
 	defer view.Close()
-	resp.Generation = &at.Generation
+	resp.Generation = at.Generation
 	for found, err := range view.Records(record.DeadLetters, view.Bounds().Low, view.Bounds().High) {
 		if err != nil || len(resp.Letters) >= limit {
 			return resp, err
@@ -322,16 +321,13 @@ func (j *jobs) deadLetters(ctx context.Context, limit int) (resp OutboxResponse,
 	return resp, nil
 }
 
-// replay queues a target's deliveries for the events since a time. With a cursor it replays one page and returns the
-// next cursor, or nil after the last. With a nil cursor it replays everything.
-func (j *jobs) replay(ctx context.Context, to record.Subject, since int64, behind *EventID) (replayed int, next *EventID, err error) {
+// replay queues a target's deliveries for one page of the events since a time, which starts after the cursor at. It
+// returns the next cursor, or nil after the last page.
+func (j *jobs) replay(ctx context.Context, to record.Subject, since int64, at EventID) (replayed int, next *EventID, err error) {
 	if j.all.config.Outbox == nil {
 		return 0, nil, nil
 	}
-	run, began, at := &OutboxRun{Jobs: j, replays: true}, j.Replica.Clock.Base.Now(), EventID{}
-	if behind != nil {
-		at = *behind
-	}
+	run, began := &OutboxRun{Jobs: j, replays: true}, j.Replica.Clock.Base.Now()
 	for {
 		view, err := j.Replica.View(ctx)
 		if err != nil {
@@ -340,7 +336,7 @@ func (j *jobs) replay(ctx context.Context, to record.Subject, since int64, behin
 		if view.State().Bounds().Folding() { // the absorbed shard's events are still being merged in
 			view.Close()
 			pacing.SleepOn(ctx, run.Jobs.Replica.Clock.Base, splitEvery)
-			if ctx.Err() != nil || behind != nil && j.Replica.Clock.Base.Now().Sub(began) >= ReplayTime {
+			if ctx.Err() != nil || j.Replica.Clock.Base.Now().Sub(began) >= ReplayTime {
 				return replayed, &at, ctx.Err()
 			}
 			continue
@@ -372,7 +368,7 @@ func (j *jobs) replay(ctx context.Context, to record.Subject, since int64, behin
 		switch {
 		case !more:
 			return replayed, nil, nil
-		case behind != nil && j.Replica.Clock.Base.Now().Sub(began) >= ReplayTime:
+		case j.Replica.Clock.Base.Now().Sub(began) >= ReplayTime:
 			return replayed, &at, nil
 		}
 	}

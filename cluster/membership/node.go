@@ -141,15 +141,9 @@ func decodeMeta(b []byte) (c nodeMeta, err error) {
 		*number = d.Uvarint()
 	}
 	n.Load = d.load()
-	if len(d.Rest) > 0 { // absent in older releases
-		c.founding.cluster = d.Uvarint()
-	}
-	if len(d.Rest) > 0 { // likewise
-		c.barred = string(d.Bytes())
-	}
-	if len(d.Rest) > 0 { // likewise
-		n.Parent = d.Uvarint()
-	}
+	c.founding.cluster = d.Uvarint()
+	c.barred = string(d.Bytes())
+	n.Parent = d.Uvarint()
 	if d.Bad || n.ID == "" || n.Incarnation == "" {
 		return nodeMeta{}, errMalformed
 	}

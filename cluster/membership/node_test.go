@@ -3,7 +3,6 @@ package membership
 import (
 	"bytes"
 	"encoding/base64"
-	"encoding/binary"
 	"errors"
 	"math"
 	"strings"
@@ -43,15 +42,8 @@ func TestMetadataRoundTrip(t *testing.T) {
 				t.Fatalf("%+v became %+v: %v", c, got, err)
 			}
 		}
-		parentless := len(encoded) - len(binary.AppendUvarint(nil, c.node.Parent))
-		unbarred := parentless - 1 // the length in a release without barred names
-		older := unbarred - len(binary.AppendUvarint(nil, c.founding.cluster))
-		c.founding.cluster, c.node.Parent = 0, 0
-		if got, err := decodeMeta(encoded[:older]); err != nil || got != c {
-			t.Fatalf("an older build's %+v became %+v: %v", c, got, err)
-		}
 		for cut := range encoded {
-			if _, err := decodeMeta(encoded[:cut]); err == nil && cut != older && cut != unbarred && cut != parentless {
+			if _, err := decodeMeta(encoded[:cut]); err == nil {
 				t.Fatalf("%d of %d bytes were taken for a card", cut, len(encoded))
 			}
 		}

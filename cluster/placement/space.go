@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/dustin/go-humanize"
 )
 
 // DiskReport is a node's report on its disk space.
@@ -41,12 +43,9 @@ type replicaID struct {
 	node  string
 }
 
-// NewSpace combines the nodes' reports, by node ID, with their copies and the reports of the shards' leaders.
-func NewSpace(nodes []Node, reports map[string]*DiskReport, copies []Copy, groups []Group) *Space {
+// NewSpace combines the nodes' reports, by node ID, with their copies.
+func NewSpace(nodes []Node, reports map[string]*DiskReport, copies []Copy) *Space {
 	s := &Space{room: map[Server]uint64{}, sizes: map[ShardID]ShardSize{}, arrived: map[replicaID]float64{}}
-	for _, g := range groups {
-		s.sizes[g.Shard] = ShardSize{Data: g.Bytes} // all that a leader of release 0.8 reports
-	}
 	// A replica that is new or rebuilds its index is smaller than it will be, so the largest counts.
 	for node, report := range reports {
 		if report == nil {
@@ -169,7 +168,7 @@ func spaceProblems(p Placement, nodes []Node, settings Settings) (found []Proble
 		room, _ := settings.Space.roomOf(n.Server())
 		found = append(found, Problem{Severity: Note, Node: n.ID, Text: fmt.Sprintf(
 			"%s (%s) has no room for another replica: %s fit before it stops accepting writes",
-			n.ID, orDash(n.DataCentre), size(room))})
+			n.ID, orDash(n.DataCentre), humanize.IBytes(room))})
 	}
 	return found
 }

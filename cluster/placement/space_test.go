@@ -35,7 +35,7 @@ func (d disks) measure(w *world) {
 		}
 		report.Room, reports[n.ID] = d.capacity[n.ID]-used, report
 	}
-	w.settings.Space = NewSpace(w.nodes, reports, nil, nil)
+	w.settings.Space = NewSpace(w.nodes, reports, nil)
 }
 
 // settle runs rounds until nothing changes.
@@ -170,7 +170,7 @@ func TestAMoveNeedsRoom(t *testing.T) {
 	} {
 		c.copy.Shard, c.copy.Node = 1, "n02"
 		reports := map[string]*DiskReport{"n02": {Room: c.room, Sizes: d.sizes}}
-		w.settings.Space = NewSpace(w.nodes, reports, []Copy{c.copy}, nil)
+		w.settings.Space = NewSpace(w.nodes, reports, []Copy{c.copy})
 		moves := Plan(w.placement, w.nodes, w.settings, w.now).Placement.Moves
 		if len(moves) != 1 || moves[0].Abandoned != c.abandoned {
 			t.Errorf("%+v: %+v", c, moves)
@@ -178,7 +178,7 @@ func TestAMoveNeedsRoom(t *testing.T) {
 	}
 
 	// A node of an earlier release reports nothing.
-	w.settings.Space = NewSpace(w.nodes, map[string]*DiskReport{"n01": {Sizes: d.sizes}, "n02": nil}, nil, nil)
+	w.settings.Space = NewSpace(w.nodes, map[string]*DiskReport{"n01": {Sizes: d.sizes}, "n02": nil}, nil)
 	w.settle()
 	if held := w.status().ShardsToDrain("n01"); len(held) > 0 {
 		t.Errorf("n01 still has %v", held)

@@ -17,7 +17,6 @@ import (
 type Metrics struct {
 	by                      *prometheus.CounterVec
 	here, near, far, hedged prometheus.Counter
-	hedgedTotal             prometheus.Counter
 	leased, suspended       prometheus.Counter
 	failovers               prometheus.Counter
 	withdrawn, elected      *prometheus.CounterVec
@@ -41,9 +40,6 @@ func newMetrics() Metrics {
 	return Metrics{
 		by: by, here: by.WithLabelValues("here"), near: by.WithLabelValues("near"), far: by.WithLabelValues("far"),
 		hedged: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "vertebra_cluster_hedged_readings", Help: "Deprecated: use vertebra_cluster_hedged_reads_total.",
-		}),
-		hedgedTotal: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "vertebra_cluster_hedged_reads_total", Help: "Reads that were also sent to a second replica.",
 		}),
 		leased: prometheus.NewCounter(prometheus.CounterOpts{
@@ -87,7 +83,7 @@ func (c *Metrics) LocalViews() uint64 { return c.views.Load() }
 // Collectors returns the metrics for registration.
 func (c *Metrics) Collectors() []prometheus.Collector {
 	return []prometheus.Collector{
-		c.fsync, c.apply, c.proof, c.pack, c.by, c.hedged, c.hedgedTotal, c.leased, c.suspended, c.failovers,
+		c.fsync, c.apply, c.proof, c.pack, c.by, c.hedged, c.leased, c.suspended, c.failovers,
 		c.pulledBytes, c.slowApplies, c.withdrawn, c.elected, c.detours,
 	}
 }

@@ -184,8 +184,6 @@ const (
 	CallMerge byte = 24
 	// CallWalk fetches the next page of subjects in a snapshot.
 	CallWalk byte = 25
-	// CallHealth fetches a node's report on its links and disk. Only a node of 0.8 sends it.
-	CallHealth byte = 28
 	// CallRelay has a node forward another RPC, to a server that the caller cannot reach.
 	CallRelay byte = 29
 	// CallBackup carries all requests from the backup coordinator; see package backup.

@@ -279,7 +279,6 @@ func (rc *race[T]) start(ctx context.Context, p detour.Part, now time.Time) {
 	c, shards := &call[T]{Part: p, began: now}, make([]*Shard, len(p.Shards))
 	if p.Failures == 0 && slices.ContainsFunc(rc.shards[p.Shards[0]].calls, (*call[T]).isLive) {
 		rc.host.Counts.hedged.Inc()
-		rc.host.Counts.hedgedTotal.Inc()
 	}
 	for k, i := range p.Shards {
 		shards[k] = rc.shards[i].Shard

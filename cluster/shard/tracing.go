@@ -219,8 +219,6 @@ func CallName(kind byte) string {
 		return "checksum"
 	case CallHistory:
 		return "history"
-	case CallHealth:
-		return "health"
 	case CallMeasure:
 		return "measure"
 	case CallSilence:

@@ -76,7 +76,7 @@ func (s *session) call(ctx context.Context, as kind, span []byte, kind byte, bod
 		return r.body, nil
 	case <-ctx.Done():
 		_, pending := s.calls.remove(id)
-		if pending && errors.Is(ctx.Err(), context.Canceled) && s.link.version >= versionStandby {
+		if pending && errors.Is(ctx.Err(), context.Canceled) {
 			s.reply(urgent, kindCancel, 0, id, func(b []byte) []byte { return b })
 		}
 		return nil, ctx.Err()

@@ -31,9 +31,6 @@ const (
 	classStandby              // like classFrames, once the dialler has confirmed that it wants the connection
 )
 
-// versionStandby is the version of the protocol that added classStandby and kindCancel.
-const versionStandby = 4
-
 // greeting is the dialling node's handshake message.
 type greeting struct {
 	lowest, highest byte

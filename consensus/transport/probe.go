@@ -59,7 +59,7 @@ func (s *session) probe(ctx context.Context, size int) (arrivals []time.Duration
 	}
 	responses := make(chan response, 1+probeGaps)
 	finish := func(f frame, err error) {
-		arrival, err := s.arrivalOf(f, err)
+		arrival, err := arrivalOf(f, err)
 		responses <- response{arrival, err}
 	}
 	frames := make([][]byte, 1+probeGaps)
@@ -92,12 +92,8 @@ func (s *session) probe(ctx context.Context, size int) (arrivals []time.Duration
 	return arrivals, nil
 }
 
-// arrivalOf returns the peer's uptime when a frame of a probe reached it. An earlier release rejects each frame on
-// arrival, so the local uptime at the rejection serves instead.
-func (s *session) arrivalOf(f frame, err error) (time.Duration, error) {
-	if err == nil && f.kind == kindRejection {
-		return time.Duration(s.node.uptime(time.Now())), nil
-	}
+// arrivalOf returns the peer's uptime when a frame of a probe reached it.
+func arrivalOf(f frame, err error) (time.Duration, error) {
 	if err := f.checkResponse(kindProbeResponse, err); err != nil {
 		return 0, err
 	}

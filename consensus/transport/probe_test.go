@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"net"
-	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -12,28 +11,12 @@ import (
 	"vertebra/lab/wan"
 )
 
-// withoutProbes simulates a peer of an earlier release, by rewriting the kind of probes to an unknown number.
-type withoutProbes struct{ net.Conn }
-
-// Write implements net.Conn. Each frame of a probe has its own write.
-func (c withoutProbes) Write(b []byte) (int, error) {
-	if string(b[:len(magic)]) != magic && kind(b[lengthSize]) == kindProbe {
-		b = slices.Clone(b)
-		b[lengthSize] = 0xff
-	}
-	return c.Conn.Write(b)
-}
-
 // linkedPair returns two connected nodes, a and b, and the link from a to b.
-func linkedPair(t *testing.T, c wan.Conditions, earlierRelease bool) (a, b *Node, out *wan.Link) {
+func linkedPair(t *testing.T, c wan.Conditions) (a, b *Node, out *wan.Link) {
 	network, half := newMemoryNetwork(), func() float64 { return 0.5 }
 	out = wan.NewLink(c, half)
 	network.wrap = func(_, _ string, conn net.Conn) (net.Conn, error) {
-		conn = wan.Conn(conn, out, wan.NewLink(c, half))
-		if earlierRelease {
-			conn = withoutProbes{conn}
-		}
-		return conn, nil
+		return wan.Conn(conn, out, wan.NewLink(c, half)), nil
 	}
 	a, b = echo(t, network, "a", nil), echo(t, network, "b", nil)
 	if _, err := a.Call(t.Context(), "b@1", 1, nil); err != nil {
@@ -44,26 +27,21 @@ func linkedPair(t *testing.T, c wan.Conditions, earlierRelease bool) (a, b *Node
 
 func TestProbeMeasuresBandwidthWhateverTheDelay(t *testing.T) {
 	for _, c := range []struct {
-		name           string
-		link           wan.Conditions
-		earlierRelease bool
-		want           time.Duration
+		name string
+		link wan.Conditions
+		want time.Duration
 	}{
-		{"distant", wan.Conditions{Delay: 150 * time.Millisecond}, false, 0},
-		{"narrow", wan.Conditions{BytesPerSecond: 80_000}, false, 100 * time.Millisecond},
-		{"both", wan.Conditions{Delay: 150 * time.Millisecond, BytesPerSecond: 80_000}, false, 100 * time.Millisecond},
-		{"to an earlier release", wan.Conditions{BytesPerSecond: 80_000}, true, 100 * time.Millisecond},
+		{"distant", wan.Conditions{Delay: 150 * time.Millisecond}, 0},
+		{"narrow", wan.Conditions{BytesPerSecond: 80_000}, 100 * time.Millisecond},
+		{"both", wan.Conditions{Delay: 150 * time.Millisecond, BytesPerSecond: 80_000}, 100 * time.Millisecond},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			a, b, _ := linkedPair(t, c.link, c.earlierRelease)
+			a, b, _ := linkedPair(t, c.link)
 			for to, from := range map[Peer]*Node{peerOf("b"): a, peerOf("a"): b} {
 				got, err := from.Probe(t.Context(), to.ServerID(), 8000)
 				if err != nil || (got.MeanGap-c.want).Abs() > c.want/10 || (got.MedianGap-c.want).Abs() > c.want/5 {
 					t.Errorf("%s, to %s: got %+v, %v", c.name, to.Node, got, err)
 				}
-			}
-			if rejected := a.Metrics().RejectionsIn[rejectedUnsupported.String()]; (rejected > 0) != c.earlierRelease {
-				t.Errorf("%s: %d frames were rejected", c.name, rejected)
 			}
 		})
 	}
@@ -71,7 +49,7 @@ func TestProbeMeasuresBandwidthWhateverTheDelay(t *testing.T) {
 
 func TestProbeFailsWithoutAWorkingConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a, _, out := linkedPair(t, wan.Conditions{}, false)
+		a, _, out := linkedPair(t, wan.Conditions{})
 		if _, err := a.Probe(t.Context(), "c@1", 0); !errors.Is(err, ErrPeerDown) {
 			t.Errorf("without a connection: %v", err)
 		}

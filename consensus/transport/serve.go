@@ -114,7 +114,7 @@ func (s *session) dispatch(g *Group, id uint64, request any) {
 	if isAppend && len(a.Entries) == 0 {
 		p |= lingering
 	}
-	hasNote := isAppend && !isHeartbeat(a) && s.link.version > 1 && s.node.config.AppendNote != nil
+	hasNote := isAppend && !isHeartbeat(a) && s.node.config.AppendNote != nil
 	resp := make(chan raft.RPCResponse, 1)
 	if !g.deliver(raft.RPC{Command: request, RespChan: resp}) {
 		s.reject(g.id, id, rejectedBusy, "")

@@ -29,7 +29,7 @@ const (
 
 // dialStandby starts a standby for a silent session, if that is this node's task and it is not dialling already.
 func (p *peer) dialStandby(s *session) {
-	if p.node.self > p.id || s.link.version < versionStandby {
+	if p.node.self > p.id {
 		return
 	}
 	p.mu.Lock()
@@ -93,14 +93,11 @@ func (n *Node) isConfirmed(l *link) bool {
 }
 
 // TryConnection opens a new connection to a peer and closes it, which leaves their session alone. A failure means that
-// this node could not replace that session if it broke. A peer of the previous release is not tried.
+// this node could not replace that session if it broke.
 func (n *Node) TryConnection(ctx context.Context, to raft.ServerID) error {
 	p, err := n.peer(to)
 	if err != nil {
 		return err
-	}
-	if s := p.current(); s != nil && s.link.version < versionStandby {
-		return nil
 	}
 	l, err := p.reach(ctx, classStandby, alwaysGreet)
 	if err != nil {

@@ -27,7 +27,7 @@ func newSimulatedPair(t *testing.T, seed uint64, link simnet.Conditions, change 
 		host := network.Host(addresses[name])
 		p.hosts[i] = host
 		p.nodes[i] = echo(t, newMemoryNetwork(), name, func(c *Config) {
-			c.Version, c.Listener = versionStandby, host.Listen(7080)
+			c.Listener = host.Listen(7080)
 			c.Dial = func(ctx context.Context, to string) (net.Conn, error) { return host.Dial(ctx, addresses[to]) }
 			if change != nil {
 				change(c)
@@ -71,22 +71,20 @@ func TestSimultaneousDialsLoseNoCall(t *testing.T) {
 }
 
 func TestAForgottenConnectionIsReplaced(t *testing.T) {
-	for version, want := range map[byte]time.Duration{versionStandby: time.Second, versionStandby - 1: 2500 * time.Millisecond} {
-		synctest.Test(t, func(t *testing.T) {
-			p := newSimulatedPair(t, 1, simnet.Conditions{Delay: 35 * time.Millisecond}, func(c *Config) { c.Version = version })
-			await(t, "a call", func() bool { return p.call(t.Context(), 0) == nil })
-			p.nodes[0].TakeLinkCounts("b@1")
-			p.hosts[0].To(p.hosts[1]).DropConnections()
-			began := time.Now()
-			await(t, "a call", func() bool { return p.call(t.Context(), 1) == nil })
-			if took := time.Since(began); took > want || p.connections() != 2 {
-				t.Errorf("version %d: a call succeeded after %v, with %d connections", version, took, p.connections())
-			}
-			if counts := p.nodes[0].TakeLinkCounts("b@1"); version == versionStandby && counts.Connections+counts.LongSilences > 0 {
-				t.Errorf("the link counts as intermittent: %+v", counts)
-			}
-		})
-	}
+	synctest.Test(t, func(t *testing.T) {
+		p := newSimulatedPair(t, 1, simnet.Conditions{Delay: 35 * time.Millisecond}, nil)
+		await(t, "a call", func() bool { return p.call(t.Context(), 0) == nil })
+		p.nodes[0].TakeLinkCounts("b@1")
+		p.hosts[0].To(p.hosts[1]).DropConnections()
+		began := time.Now()
+		await(t, "a call", func() bool { return p.call(t.Context(), 1) == nil })
+		if took := time.Since(began); took > time.Second || p.connections() != 2 {
+			t.Errorf("a call succeeded after %v, with %d connections", took, p.connections())
+		}
+		if counts := p.nodes[0].TakeLinkCounts("b@1"); counts.Connections+counts.LongSilences > 0 {
+			t.Errorf("the link counts as intermittent: %+v", counts)
+		}
+	})
 }
 
 // A peer that is silent for a while, on old and new connections alike, keeps its session and the calls in flight.

@@ -102,16 +102,13 @@ func TestDeployRulesWithPromtool(t *testing.T) {
 	}
 }
 
-// lintMetrics applies the linter behind `promtool check metrics` to a metrics page. Two released metrics are exempt:
-// they keep their names and types, and have correctly named successors.
+// lintMetrics applies the linter behind `promtool check metrics` to a metrics page.
 func lintMetrics(t *testing.T, page string) {
 	problems, err := promlint.New(strings.NewReader(page)).Lint()
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, p := range problems {
-		if p.Metric != "vertebra_cluster_hedged_readings" && p.Metric != "vertebra_transport_refused_connections" {
-			t.Errorf("%s: %s", p.Metric, p.Text)
-		}
+		t.Errorf("%s: %s", p.Metric, p.Text)
 	}
 }

@@ -237,8 +237,8 @@ func peersNeedCertificates(t *testing.T, dir string, n *secureNode) {
 		t.Fatalf("a node with its own certificate is refused, so the rest proves nothing: %v", err)
 	}
 	rejected := func() float64 {
-		return metricOf(t, n, `vertebra_transport_refused_connections{reason="handshake"}`) +
-			metricOf(t, n, `vertebra_transport_refused_connections{reason="wrong_peer"}`)
+		return metricOf(t, n, `vertebra_transport_rejected_connections_total{reason="handshake"}`) +
+			metricOf(t, n, `vertebra_transport_rejected_connections_total{reason="wrong_peer"}`)
 	}
 	for name, test := range map[string]struct {
 		self     string
@@ -427,8 +427,8 @@ func revokedIsCutOff(t *testing.T, binary, dir string, nodes []*secureNode) {
 		t.Fatalf("%v: %s", err, output)
 	}
 	awaitLong(t, "n3 is cut off", func() bool {
-		return metricOf(t, nodes[0], `vertebra_transport_refused_connections{reason="distrusted"}`)+
-			metricOf(t, nodes[2], `vertebra_transport_refused_connections{reason="distrusted"}`) > 0
+		return metricOf(t, nodes[0], `vertebra_transport_rejected_connections_total{reason="distrusted"}`)+
+			metricOf(t, nodes[2], `vertebra_transport_rejected_connections_total{reason="distrusted"}`) > 0
 	})
 	shown := keyPair(t, dir, "n3")
 	roots := pool(t, filepath.Join(dir, "nodes-ca.pem"))

@@ -2,14 +2,10 @@ package paging
 
 import (
 	"context"
-	"regexp"
 	"strconv"
 
 	"vertebra/api/fhir"
 )
-
-// NumberForm is the List.Plain of a list that is ordered by NHS number: "p" and the number in base 36.
-var NumberForm = regexp.MustCompile(`^p[0-9a-zA-Z]{1,7}$`)
 
 // SealNumber returns the cursor that follows an NHS number.
 func (p *Pager) SealNumber(ctx context.Context, l List, last fhir.Number) (string, error) {

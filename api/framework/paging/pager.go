@@ -10,7 +10,6 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"fmt"
-	"regexp"
 	"strings"
 	"sync/atomic"
 
@@ -18,7 +17,7 @@ import (
 )
 
 const (
-	// sealedPrefix starts a sealed cursor. No plain cursor starts with it.
+	// sealedPrefix starts a sealed cursor.
 	sealedPrefix = "s"
 	// paddingBytes is the multiple to which a cursor is padded, so that its length says little about its position.
 	paddingBytes = 64
@@ -30,15 +29,13 @@ type List struct {
 	Name []string
 	// Invalid is the error for a cursor that does not belong to the list.
 	Invalid error
-	// If set, Plain matches the positions that earlier releases gave out as cursors, without sealing them.
-	Plain *regexp.Regexp
 }
 
 // Cursor is the place at which a list continues.
 type Cursor struct {
 	// Position is that of the last item of the previous page, or "" at the start.
 	Position string
-	// Note saves the next page work that an earlier page has done. A plain cursor loses it.
+	// Note saves the next page work that an earlier page has done.
 	Note string
 }
 
@@ -101,8 +98,8 @@ func (p *Pager) Seal(ctx context.Context, l List, c Cursor) (string, error) {
 
 // Open returns the cursor that a client sent. An empty text is the start of the list.
 func (p *Pager) Open(ctx context.Context, l List, text string) (Cursor, error) {
-	if text == "" || l.Plain != nil && l.Plain.MatchString(text) {
-		return Cursor{Position: text}, nil
+	if text == "" {
+		return Cursor{}, nil
 	}
 	encoded, isSealed := strings.CutPrefix(text, sealedPrefix)
 	sealed, err := base64.RawURLEncoding.Strict().DecodeString(encoded)

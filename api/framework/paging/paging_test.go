@@ -53,21 +53,22 @@ func TestCursorOpensOnAnotherNodeForItsListOnly(t *testing.T) {
 	})
 }
 
-func TestPlainCursorsDuringAnUpgrade(t *testing.T) {
-	l := List{Plain: NumberForm, Invalid: errForeign}
-	sealed, err := pagerOf("one").SealNumber(t.Context(), l, "9990000018")
-	if err != nil || sealed[0] != 's' {
-		t.Fatalf("cursor %q: %v", sealed, err)
+func TestACallerCannotChooseAPosition(t *testing.T) {
+	sealed, err := pagerOf("one").SealNumber(t.Context(), listOf(), "9990000018")
+	if err != nil {
+		t.Fatal(err)
 	}
-	for _, text := range []string{sealed, "p" + strconv.FormatInt(9990000018, 36)} {
-		if n, err := pagerOf("one").OpenNumber(t.Context(), l, text); n != 9990000018 || err != nil {
-			t.Errorf("%q opens as %d: %v", text, n, err)
-		}
+	if n, err := pagerOf("one").OpenNumber(t.Context(), listOf(), sealed); n != 9990000018 || err != nil {
+		t.Errorf("the sealed cursor opens as %d: %v", n, err)
+	}
+	position := "p" + strconv.FormatInt(9990000018, 36)
+	if n, err := pagerOf("one").OpenNumber(t.Context(), listOf(), position); !errors.Is(err, errForeign) {
+		t.Errorf("the bare position opens as %d: %v", n, err)
 	}
 }
 
 func FuzzOpen(f *testing.F) {
-	p, l := pagerOf("one"), List{Plain: NumberForm, Invalid: errForeign}
+	p, l := pagerOf("one"), listOf()
 	sealed, _ := p.SealNumber(f.Context(), l, "9990000018")
 	for _, seed := range []string{"", "s", "p", "pzzzzzzz", "p4lb2r1s", sealed, sealed[:50]} {
 		f.Add(seed)

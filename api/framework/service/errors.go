@@ -16,8 +16,6 @@ var (
 	ErrNoOperation = errors.New("api: empty or unknown operation")
 	// ErrMayNotLoad means that a caller without access.LoadScope tried to load a record.
 	ErrMayNotLoad = errors.New("api: the caller may not load records")
-	// ErrNotUpgraded means that a node of the cluster does not support the service yet.
-	ErrNotUpgraded = errors.New("api: the service is unavailable until every node is upgraded")
 	// ErrNoAccess means that the caller or the token is not authorised for the operation.
 	ErrNoAccess = errors.New("api: the caller may not use the operation")
 )

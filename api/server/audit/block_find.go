@@ -147,13 +147,8 @@ func (q *Query) BlockTimeRange() (from, to time.Time) {
 	return q.From, q.To.Add(blockSpan)
 }
 
-const (
-	// QueryBlocks is the name of the query for blocks; DecodeBlockSearch makes it on another node.
-	QueryBlocks = "audit/blocks/2"
-	// QueryBlocksLegacy is the name that earlier releases use for the query. It also finds blocks in the current
-	// format.
-	QueryBlocksLegacy = "audit/blocks"
-)
+// QueryBlocks is the name of the query for blocks; DecodeBlockSearch makes it on another node.
+const QueryBlocks = "audit/blocks/2"
 
 // scanFactor is the number of blocks that a search may scan per permitted result. Beyond that, the caller must narrow
 // the time range.

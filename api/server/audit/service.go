@@ -38,7 +38,7 @@ func (s Sources) New(env *service.Env) service.Module {
 			return errorCodes.Forbidden("Only a patient may ask who looked at their own record")
 		}},
 		Errors:  service.ErrorFormat{Codes: errorCodes},
-		Storage: service.Storage{Queries: map[string]index.QueryMaker{QueryBlocks: DecodeBlockSearch, QueryBlocksLegacy: DecodeBlockSearch}},
+		Storage: service.Storage{Queries: map[string]index.QueryMaker{QueryBlocks: DecodeBlockSearch}},
 	}
 }
 

@@ -33,8 +33,6 @@ var (
 	ErrTooManyCalls = errors.New("api: too many calls in progress")
 	// ErrBodyTooLarge means that the request body exceeds its limit.
 	ErrBodyTooLarge = errors.New("api: request body over the limit")
-	// ErrNotUpgraded means that a node of the cluster does not support the service yet.
-	ErrNotUpgraded = service.ErrNotUpgraded
 	// ErrBatchTooLarge means that a batch exceeds Limits.BatchOperations.
 	ErrBatchTooLarge = errors.New("api: too many operations in one batch")
 	// ErrResponseTooLarge rejects an operation whose batch has reached the maximum response size.
@@ -139,7 +137,6 @@ func (all Services) Errors() []service.ErrorMapping {
 			Issue: tooLarge("too-long", "The batch has too many operations")},
 		{Name: "api.ErrResponseTooLarge", Is: service.Equals(ErrResponseTooLarge),
 			Issue: tooLarge("too-costly", "The answer to the batch is too large for this operation: send it with the next")},
-		{Name: "api.ErrNotUpgraded", Is: service.Equals(ErrNotUpgraded), Issue: always(issues.ServiceUnavailable()), Retry: later},
 		{Name: "service.ErrCrowded", Is: service.Equals(service.ErrCrowded), Fault: true},
 		{Name: "api.ErrQueryTooLong", Is: service.Equals(ErrQueryTooLong), Issue: queryTooLong},
 		{Name: "api.ErrMalformedQuery", Is: service.Equals(ErrMalformedQuery), Issue: always(issues.WithStatus(http.StatusBadRequest, "structure", "The query is malformed"))},

@@ -44,12 +44,11 @@ func malformed(err error) *fhir.Issue {
 	return issues.WithStatus(http.StatusBadRequest, "structure", syntax.Error())
 }
 
-// badOperationIssue describes an invalid admin request. Its released text wraps the reason and may cut it short, so the
-// detail has the reason alone.
+// badOperationIssue describes an invalid admin request.
 func badOperationIssue(err error) *fhir.Issue {
 	var bad *service.BadOperationError
 	errors.As(err, &bad)
-	return issues.InvalidValue(bad.Reason, "body").WithDetail(bad.Reason)
+	return issues.NewIssue(issues.CodeInvalidValue, bad.Reason)
 }
 
 // noneOfThatName describes an admin request for an object that does not exist.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -137,12 +136,9 @@ func (s selection) count(ctx context.Context, env *service.Env, age time.Duratio
 	return min(total, maxTotal), err
 }
 
-// sortKeyForm matches a sort key, which earlier releases use as the cursor.
-var sortKeyForm = regexp.MustCompile(`^[0-9]{17}-`)
-
 // list identifies the selected registrations to the pager.
 func (s selection) list(operation string) paging.List {
-	return paging.List{Name: []string{operation, s.status, s.reason}, Plain: sortKeyForm,
+	return paging.List{Name: []string{operation, s.status, s.reason},
 		Invalid: service.BadField("after", "must be what an earlier answer had as next")}
 }
 

@@ -7,14 +7,13 @@ import (
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
 // backfills returns the backfills that upgrade patients stored by earlier releases.
 func backfills() []service.Backfill {
 	return []service.Backfill{
-		{Name: "merges", Since: versions.Release1, Table: record.Demographics, Update: func(rec record.Record) (record.Subject, txn.Func) {
+		{Name: "merges", Table: record.Demographics, Update: func(rec record.Record) (record.Subject, txn.Func) {
 			old := fhir.Number(rec.Key.Subject)
 			retained, merged := people.SupersededBy(rec)
 			if !merged {
@@ -22,7 +21,7 @@ func backfills() []service.Backfill {
 			}
 			return record.Subject(retained), func(tx *txn.Tx) error { return RecordMerge(tx, old, retained) }
 		}},
-		{Name: "restrictions", Since: versions.Release2, Table: record.Demographics, Update: func(rec record.Record) (record.Subject, txn.Func) {
+		{Name: "restrictions", Table: record.Demographics, Update: func(rec record.Record) (record.Subject, txn.Func) {
 			retained, merged := people.SupersededBy(rec)
 			standing, err := people.AccessStatusOf(rec)
 			if !merged || err != nil || standing.Security == people.Unrestricted {
@@ -30,19 +29,19 @@ func backfills() []service.Backfill {
 			}
 			return record.Subject(retained), func(tx *txn.Tx) error { return Restrict(tx, retained, standing.Security) }
 		}},
-		{Name: "people", Since: versions.Release2, Table: record.Demographics, Update: func(rec record.Record) (record.Subject, txn.Func) {
+		{Name: "people", Table: record.Demographics, Update: func(rec record.Record) (record.Subject, txn.Func) {
 			if IsNormalised(rec) {
 				return "", nil
 			}
 			return rec.Key.Subject, func(tx *txn.Tx) error { return Repair(tx, fhir.Number(rec.Key.Subject)) }
 		}},
-		{Name: people.UnusualBackfill, Since: versions.Release2, Table: record.Demographics, Update: func(rec record.Record) (record.Subject, txn.Func) {
+		{Name: people.UnusualBackfill, Table: record.Demographics, Update: func(rec record.Record) (record.Subject, txn.Func) {
 			if standing, err := people.AccessStatusOf(rec); err != nil || !standing.IsUnusual() {
 				return "", nil
 			}
 			return rec.Key.Subject, func(tx *txn.Tx) error { return reindex(tx, rec.Key) }
 		}},
-		{Name: people.ConcealedBackfill, Since: versions.Release5, Table: record.Demographics, Update: backfillConcealed},
+		{Name: people.ConcealedBackfill, Table: record.Demographics, Update: backfillConcealed},
 	}
 }
 

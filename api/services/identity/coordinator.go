@@ -13,7 +13,6 @@ import (
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -27,7 +26,7 @@ func (c Config) NewCoordinator(env *service.Env) service.Module {
 		Name:    Coordinator,
 		Records: recordTypes(),
 		Storage: service.Storage{Backfills: []service.Backfill{
-			{Name: "merged-deaths", Since: versions.Release4, Table: record.Demographics, Update: backfillDeath},
+			{Name: "merged-deaths", Table: record.Demographics, Update: backfillDeath},
 		}},
 		Hooks: service.Hooks{
 			OnMutation: s.onMutation, Guard: s.fence, Admin: s.adminCalls(),

@@ -15,7 +15,6 @@ import (
 	"vertebra/api/framework/directory"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
-	"vertebra/cluster/versions"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
@@ -70,7 +69,7 @@ func (a attributes) write(w record.Write) record.Write {
 
 // URLBackfill returns the backfill that indexes the URLs of pointers from older releases.
 func URLBackfill() service.Backfill {
-	return service.Backfill{Name: "pointer-urls", Since: versions.Release3, Table: record.Pointers, Update: reindex}
+	return service.Backfill{Name: "pointer-urls", Table: record.Pointers, Update: reindex}
 }
 
 // reindex returns the transaction that rebuilds a pointer's postings, and keeps its version and time.

@@ -8,7 +8,6 @@ import (
 	"github.com/tidwall/gjson"
 
 	"vertebra/api/framework/service"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -16,7 +15,7 @@ import (
 const labelsBackfill = "pointer-labels"
 
 func labelBackfill() service.Backfill {
-	return service.Backfill{Name: labelsBackfill, Since: versions.Release5, Table: record.Pointers, Update: reindex}
+	return service.Backfill{Name: labelsBackfill, Table: record.Pointers, Update: reindex}
 }
 
 // labelled returns a posting for each of a pointer's identifiers, or one if it has none. The labels are the type, the

@@ -12,7 +12,6 @@ import (
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/visibility"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
-	"vertebra/cluster/versions"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
@@ -39,7 +38,7 @@ func New(env *service.Env) service.Module {
 		Storage: service.Storage{
 			Queries: map[string]index.QueryMaker{patientsQuery: patientsOf},
 			Backfills: []service.Backfill{
-				{Name: "childhood-roles", Since: versions.Release4, Table: record.ProxyRoles, Update: backfillChildhood},
+				{Name: "childhood-roles", Table: record.ProxyRoles, Update: backfillChildhood},
 			},
 		},
 		Hooks: service.Hooks{Tasks: map[record.Table]service.Task{record.ProxyRoles: s.due}},

@@ -18,7 +18,6 @@ import (
 	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/cluster/background"
-	"vertebra/cluster/versions"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
@@ -47,11 +46,11 @@ func (c Config) New(env *service.Env) service.Module {
 		Storage: service.Storage{
 			Queries: map[string]index.QueryMaker{queryName: makeQuery, tallyName: makeTally},
 			Backfills: []service.Backfill{
-				{Name: backfillName, Since: versions.Release2, Table: record.Demographics, Update: backfill},
-				{Name: "ended-registrations", Since: versions.Release4, Table: record.Demographics, Update: backfillLeaves},
-				{Name: "ended-contacts", Since: versions.Release5, Table: record.Demographics, Update: backfillContacts},
-				{Name: "placeholders", Since: versions.Release6, Table: record.Demographics, Update: backfillPlaceholders},
-				{Name: "possible-duplicates", Since: versions.Release6, Table: record.Quality, Update: backfillDuplicates},
+				{Name: backfillName, Table: record.Demographics, Update: backfill},
+				{Name: "ended-registrations", Table: record.Demographics, Update: backfillLeaves},
+				{Name: "ended-contacts", Table: record.Demographics, Update: backfillContacts},
+				{Name: "placeholders", Table: record.Demographics, Update: backfillPlaceholders},
+				{Name: "possible-duplicates", Table: record.Quality, Update: backfillDuplicates},
 			},
 		},
 		Hooks: service.Hooks{
@@ -213,7 +212,7 @@ func (s *server) ListIssues(ctx context.Context, r *vertebrav1.ListIssuesRequest
 			return fhir.Response{}, err
 		}
 		list := paging.List{Name: []string{"ListIssues", asked.practice, strconv.Itoa(int(asked.having))},
-			Plain: paging.NumberForm, Invalid: service.BadField("after", "must be what an earlier answer had as next")}
+			Invalid: service.BadField("after", "must be what an earlier answer had as next")}
 		after, err := s.env.Pager.OpenNumber(ctx, list, cursor)
 		if err != nil {
 			return fhir.Response{}, err

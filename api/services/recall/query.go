@@ -107,7 +107,7 @@ func (q criteria) isDevice() bool { return strings.HasPrefix(q.code, "D") }
 
 // list identifies the recall to the pager.
 func (q criteria) list() paging.List {
-	return paging.List{Name: []string{"FindRecipients", q.lot, q.code, q.from, q.to}, Plain: paging.NumberForm,
+	return paging.List{Name: []string{"FindRecipients", q.lot, q.code, q.from, q.to},
 		Invalid: invalid("after", "must be what an earlier answer had as next")}
 }
 
@@ -131,14 +131,13 @@ func (q criteria) check() error {
 	return nil
 }
 
-// makeQuery builds the query that another node has sent. It folds the lot again, because earlier releases keep some
-// punctuation.
+// makeQuery builds the query that another node has sent.
 func makeQuery(args []byte) (*index.Query, error) {
 	parts := strings.Split(string(args), "\x00")
 	if len(parts) != 4 {
 		return nil, errors.New("recall: malformed query arguments")
 	}
-	q := criteria{service.FoldLot(parts[0]), parts[1], parts[2], parts[3]}
+	q := criteria{parts[0], parts[1], parts[2], parts[3]}
 	if err := q.check(); err != nil {
 		return nil, err
 	}

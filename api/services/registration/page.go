@@ -118,7 +118,7 @@ func (s *server) workList(ctx context.Context, c service.Call, wanted selection,
 	if wanted.Organisation != rest.OrganisationOf(c.Caller()) {
 		return b, rest.Forbidden("An organisation may read only its own work list")
 	}
-	list := paging.List{Plain: positionForm, Invalid: rest.BadCursor(), Name: []string{"SearchRegistrationTasks",
+	list := paging.List{Invalid: rest.BadCursor(), Name: []string{"SearchRegistrationTasks",
 		wanted.Role, wanted.Organisation, strings.Join(wanted.Statuses, ","), strings.Join(wanted.Kinds, ",")}}
 	page, err := s.env.Pager.Parse(ctx, list, rest.Values(query), pageSize)
 	if err != nil {

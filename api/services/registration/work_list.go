@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -52,9 +51,6 @@ func profile() *index.Profile {
 func listName(role, organisation, kind, status string) string {
 	return role + "/" + organisation + "/" + kind + "/" + status
 }
-
-// positionForm matches a position in a work list: the time at which a Task was created, and its ID.
-var positionForm = regexp.MustCompile(`^[0-9a-f]{14}_[0-9a-f-]{36}$`)
 
 func (t task) document(under record.Subject) index.Document {
 	d := index.Document{}.With(fieldHit, fmt.Sprintf("%014x_%s %s", t.created.UnixMicro(), t.id, string(under)))

@@ -102,7 +102,7 @@ func (s *server) SearchResults(ctx context.Context, r *vertebrav1.SearchResultsR
 		if err = cmp.Or(err, badNumber); err != nil {
 			return none, err
 		}
-		list := paging.List{Name: []string{op.Name, string(n), query["code"]}, Plain: positionForm, Invalid: rest.BadCursor()}
+		list := paging.List{Name: []string{op.Name, string(n), query["code"]}, Invalid: rest.BadCursor()}
 		page, err := s.env.Pager.Parse(ctx, list, rest.Values(query), pageSize)
 		if err != nil {
 			return none, err

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -169,8 +168,6 @@ func (res result) hasCode(r record.Reader, token string) (bool, error) {
 func (res result) position() string {
 	return fmt.Sprintf("%014x%016x_%s", res.Last.UnixMicro(), res.logIndex, res.ID)
 }
-
-var positionForm = regexp.MustCompile(`^[0-9a-f]{30}_[0-9a-f-]{36}$`)
 
 // firstID is the lower bound of the results' IDs. The counter, the links and the fingerprints sort before it.
 const firstID = "0"

@@ -16,7 +16,6 @@ import (
 	"vertebra/api/framework/txn"
 	"vertebra/api/framework/visibility"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 	"vertebra/storage/record/prefetch"
 )
@@ -35,7 +34,7 @@ func New(env *service.Env) service.Module {
 		Access: service.Access{Policy: policy},
 		Hooks:  service.Hooks{Steps: []service.StepHandler{permissionStep.Handler(sharePermission)}},
 		Storage: service.Storage{Backfills: []service.Backfill{
-			{Name: "late-summaries", Since: versions.Release5, Table: record.SummaryStates, Update: repairBackfill},
+			{Name: "late-summaries", Table: record.SummaryStates, Update: repairBackfill},
 		}},
 		Errors: service.ErrorFormat{
 			Translate: func(issue *fhir.Issue, unknown bool) error { return Translate(issue, unknown) },

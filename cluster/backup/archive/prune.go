@@ -13,12 +13,6 @@ import (
 	"vertebra/consensus/pacing"
 )
 
-// jobMarker is the object that protects the chains of a backup in progress.
-type jobMarker struct {
-	// Renewed is read by older releases, which ignore a marker after a day.
-	Renewed time.Time `json:"renewed"`
-}
-
 const (
 	// clockMargin is far more than the clocks of two nodes may differ.
 	clockMargin = time.Hour
@@ -28,9 +22,9 @@ const (
 	keptClaims = 16
 )
 
-// PutJob marks a backup as in progress. The job must call it before choosing or starting chains.
-func (c Cluster) PutJob(ctx context.Context, id string, now time.Time) error {
-	if err := c.archive.putJSON(ctx, c.JobName(id), jobMarker{now}); !errors.Is(err, ErrExists) {
+// PutJob marks a backup as in progress, which protects its chains. The job must call it before choosing or starting them.
+func (c Cluster) PutJob(ctx context.Context, id string) error {
+	if err := c.archive.putJSON(ctx, c.JobName(id), struct{}{}); !errors.Is(err, ErrExists) {
 		return err
 	}
 	return nil // an earlier leader wrote it

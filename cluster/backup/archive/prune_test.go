@@ -69,7 +69,7 @@ func TestPruneSurvivesWrongResponses(t *testing.T) {
 	a, store := openFaulty(t)
 	c := a.Cluster("c1")
 	backups, job := putFullBackups(t, c, 0, 10), NewID(minute(20))
-	check(t, c.PutJob(t.Context(), job, noon))
+	check(t, c.PutJob(t.Context(), job))
 	running := newChain(t, c, job)
 	prune := func(wrong func(name string) bool) {
 		store.get = func(ctx context.Context, name string) ([]byte, error) {
@@ -103,7 +103,7 @@ func TestPruneSurvivesWrongResponses(t *testing.T) {
 func TestPruneRemovesAbandonedJobs(t *testing.T) {
 	ctx, c, failed := t.Context(), must(Open(t.TempDir(), nil)).Cluster("c1"), NewID(noon)
 	partial, done := newChain(t, c, failed), putFullBackups(t, c, 120)[0]
-	check(t, errors.Join(c.PutJob(ctx, failed, noon), c.PutJob(ctx, done.ID, noon)))
+	check(t, errors.Join(c.PutJob(ctx, failed), c.PutJob(ctx, done.ID)))
 	if _, err := c.Prune(ctx, Retention{Guard: func(context.Context) error { return ErrSuperseded }}); err == nil {
 		t.Error("the guard was ignored")
 	}

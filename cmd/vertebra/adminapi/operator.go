@@ -266,15 +266,7 @@ func reasonOf(header http.Header, body []byte) string {
 	if text == edge.NoSuchPath {
 		return text
 	}
-	rest, hasPrefix := strings.CutPrefix(text, "Invalid value - '")
-	reason, hasSuffix := strings.CutSuffix(rest, "' in field 'body'")
-	switch {
-	case !hasPrefix || !hasSuffix:
-		return cmp.Or(detail, text)
-	case strings.HasSuffix(reason, "..."): // the body cuts a long reason short
-		return cmp.Or(detail, reason)
-	}
-	return reason // the header is limited to ASCII, and an older node does not send it
+	return cmp.Or(detail, text)
 }
 
 // Compare runs a replica comparison and calls each for every result. It fails unless it receives the final line.

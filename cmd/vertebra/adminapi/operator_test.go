@@ -117,11 +117,7 @@ func TestClusterAdminAddress(t *testing.T) {
 
 func TestARejectionGivesItsReasonAlone(t *testing.T) {
 	for _, c := range []struct{ diagnostics, detail, want string }{
-		{"Invalid value - '/mnt/café does not exist' in field 'body'", "/mnt/caf? does not exist",
-			"/mnt/café does not exist"},
-		{"Invalid value - 'an ASID has 12 digits' in field 'body'", "", "an ASID has 12 digits"}, // from an older node
-		{"Invalid value - 'no service x, but a, b...' in field 'body'", "no service x, but a, b, c",
-			"no service x, but a, b, c"},
+		{"/mnt/café does not exist", "", "/mnt/café does not exist"},
 		{"Resource not found", "there is no such issuer", "there is no such issuer"},
 		{"Service unavailable", "", "Service unavailable"},
 		{edge.NoSuchPath, "each service has its own prefix", edge.NoSuchPath},

@@ -7,7 +7,6 @@ import (
 	"vertebra/api/framework/txn"
 	"vertebra/api/services/prescriptions"
 	"vertebra/api/services/prescriptions/message"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -18,7 +17,7 @@ func timersBackfill() service.Backfill {
 		b, _ := message.ReadBundle(order) // a missing order has no end
 		return b.ValidityEnd()
 	}
-	return service.Backfill{Name: "prescription-timers", Since: versions.Release5, Table: record.Prescriptions,
+	return service.Backfill{Name: "prescription-timers", Table: record.Prescriptions,
 		Update: func(rec record.Record) (record.Subject, txn.Func) {
 			return rec.Key.Subject, prescriptions.BackfillTimers(rec, readEnd)
 		}}
@@ -26,7 +25,7 @@ func timersBackfill() service.Backfill {
 
 // visibleBackfill returns the backfill that lists the visible prescriptions of releases before 0.5 apart from the others.
 func visibleBackfill() service.Backfill {
-	return service.Backfill{Name: prescriptions.VisibleBackfill, Since: versions.Release5, Table: record.Prescriptions,
+	return service.Backfill{Name: prescriptions.VisibleBackfill, Table: record.Prescriptions,
 		Update: func(rec record.Record) (record.Subject, txn.Func) {
 			return rec.Key.Subject, prescriptions.BackfillVisible(rec)
 		}}

@@ -31,8 +31,8 @@ func britishDateTime(t time.Time) string {
 
 // ProductLotBackfill returns a backfill that stores the products and lots that releases before the cluster version since
 // omitted from dispensed prescriptions. The name is stored on disk, and a backfill of one name runs only once.
-func ProductLotBackfill(name string, since int) service.Backfill {
-	return service.Backfill{Name: name, Since: since, Table: record.Prescriptions,
+func ProductLotBackfill(name string) service.Backfill {
+	return service.Backfill{Name: name, Table: record.Prescriptions,
 		Update: func(rec record.Record) (record.Subject, txn.Func) {
 			return rec.Key.Subject, prescriptions.BackfillPacks(rec, dispensedItems)
 		}}

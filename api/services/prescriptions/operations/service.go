@@ -16,7 +16,6 @@ import (
 	"vertebra/api/proto/vertebra/v1"
 	"vertebra/api/services/prescriptions"
 	"vertebra/api/services/prescriptions/message"
-	"vertebra/cluster/versions"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
@@ -54,8 +53,8 @@ func (c Config) New(env *service.Env) service.Module {
 			},
 			Checks: map[record.Table]func(record.Record) []string{record.Prescriptions: prescriptions.AuditRecord},
 			Backfills: []service.Backfill{
-				ProductLotBackfill(PacksBackfill, versions.Release2),
-				ProductLotBackfill("numeric-lots", versions.Release3),
+				ProductLotBackfill(PacksBackfill),
+				ProductLotBackfill("numeric-lots"),
 				timersBackfill(),
 				visibleBackfill(),
 			},
