@@ -131,3 +131,59 @@ func TestABackfillThatEndsDuringASplit(t *testing.T) {
 		untilBackfilled(t, n)
 	})
 }
+
+// The backfills of a table share one scan. One that fails holds up no other, and is retried alone.
+func TestBackfillsShareOneScan(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
+		const people = 600
+		config := NodeConfig(t.TempDir())
+		config.Shards = 1
+		n := StartNode(t, config)
+		defer CloseNode(t, n)
+		for i := range people {
+			subject := record.Subject(fmt.Sprint("s", i))
+			Update(t, n, subject, record.RequestID{}, Put(subject, "ann", "leeds"))
+		}
+		var seen []string // the backfill's name, for each record that it examines
+		var broken atomic.Bool
+		named := func(name string) cluster.Backfill {
+			rule := func(record.Reader) (record.Mutation, error) {
+				if name == "b" && broken.Load() {
+					return record.Mutation{}, errors.New("b fails")
+				}
+				return record.Mutation{}, nil
+			}
+			txnFor := func(found record.Record) (cluster.BatchTxn, bool) {
+				seen = append(seen, name)
+				return cluster.BatchTxn{Subject: found.Key.Subject, Rule: rule}, true
+			}
+			return cluster.Backfill{Name: name, Table: record.Demographics, TxnFor: txnFor}
+		}
+		run := func() (order string, err error) {
+			seen = nil
+			err = jobs.Of(n.Table().Shards()[1].Local()).Backfill(t.Context(), named("a"), named("b"), named("c"))
+			return strings.Join(seen, ""), err
+		}
+		checkDone := func(want map[string]bool) {
+			for name, want := range want {
+				if done, err := n.Backfilled(t.Context(), name); done != want || err != nil {
+					t.Errorf("%s is done: %v, %v", name, done, err)
+				}
+			}
+		}
+
+		broken.Store(true)
+		order, err := run()
+		failed := strings.Count(order, "b")
+		if err == nil || failed == people || order != strings.Repeat("abc", failed)+strings.Repeat("ac", people-failed) {
+			t.Errorf("the first scan: %v, in the order %s", err, order)
+		}
+		checkDone(map[string]bool{"a": true, "b": false, "c": true})
+
+		broken.Store(false)
+		if order, err := run(); err != nil || order != strings.Repeat("b", people) {
+			t.Errorf("the second scan: %v, in the order %s", err, order)
+		}
+		checkDone(map[string]bool{"b": true})
+	})
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"vertebra/cluster/background"
@@ -19,11 +20,13 @@ import (
 type Backfill struct {
 	// Name identifies the stored marker and must not change.
 	Name string
-	// Since is the cluster version from which all nodes maintain the data.
+	// If set, Since is the cluster version from which all nodes maintain the data. It is needed only while a release
+	// without the backfill can connect.
 	Since int
 	Table record.Table
 	// TxnFor returns the transaction that a record needs, or false if it needs none. The transaction may be on any
-	// subject and must be idempotent.
+	// subject and must be idempotent. The backfills of a table share one scan: TxnFor may see a record from before the
+	// transactions of the backfills that precede it, but its own transaction runs after theirs.
 	TxnFor func(record.Record) (shard.BatchTxn, bool)
 }
 
@@ -39,6 +42,7 @@ func (c Config) CheckBackfills() error {
 
 // backfillProgress is a replica's progress through one backfill.
 type backfillProgress struct {
+	Backfill
 	// generation is the shard's generation when the scan began. A marker from an earlier generation may have been
 	// written too late to be inherited.
 	generation uint32
@@ -48,63 +52,141 @@ type backfillProgress struct {
 	owed       int         // transactions run so far
 }
 
-func (j *jobs) Backfill(ctx context.Context, b Backfill) error {
-	walk, generation := j.backfills[b.Name], j.claim().Generation
-	low, high := j.Replica.State.Slots()
-	if walk == nil || walk.generation != generation {
-		// Proposals from older releases precede the marker in the log, so the scan sees them.
-		done, err := j.markBackfill(ctx, b, backfillBegun)
+// Backfill completes the backfills that the shard lacks, with one scan of each table. If a transaction fails, only its
+// own backfill stops. The next call resumes that one.
+func (j *jobs) Backfill(ctx context.Context, backfills ...Backfill) error {
+	var tables []record.Table
+	lacking := map[record.Table][]*backfillProgress{}
+	for _, b := range backfills {
+		progress, err := j.beginBackfill(ctx, b)
 		if err != nil {
 			return err
 		}
-		walk = &backfillProgress{generation: generation, began: j.Replica.Clock.Base.Now(), done: done, next: low}
-		j.backfills[b.Name] = walk
-	}
-	if walk.done {
-		return nil
-	}
-	for walk.next <= high {
-		err := j.Replica.Host.Workers.Scheduler.Run(ctx, background.Backfill, func(ctx context.Context) error {
-			return j.backfillSome(ctx, b, walk, high)
-		})
-		if err != nil {
-			return err
+		if progress.done {
+			continue
 		}
+		if lacking[b.Table] == nil {
+			tables = append(tables, b.Table)
+		}
+		lacking[b.Table] = append(lacking[b.Table], progress)
 	}
-	if _, err := j.markBackfill(ctx, b, BackfillDone); err != nil {
-		return err
+	var failed error
+	for _, table := range tables {
+		failed = errors.Join(failed, j.backfillTable(ctx, table, lacking[table]))
 	}
-	walk.done = true
-	j.scanEnded(ctx, walk.owed > 0, walk.began, "a shard is backfilled", "backfill", b.Name, "decisions", walk.owed)
-	return nil
+	return failed
 }
 
-// backfillSome runs the transactions for the next batch of records.
-func (j *jobs) backfillSome(ctx context.Context, b Backfill, walk *backfillProgress, high record.Slot) error {
-	var asks []shard.BatchTxn
-	looked, next, err := j.walk(ctx, b.Table, walk.next, high, func(_ *storage.View, found record.Record) error {
-		if ask, owed := b.TxnFor(found); owed {
-			asks = append(asks, ask)
+// beginBackfill returns the progress of a backfill in the shard's current generation.
+func (j *jobs) beginBackfill(ctx context.Context, b Backfill) (*backfillProgress, error) {
+	generation := j.claim().Generation
+	if progress := j.backfills[b.Name]; progress != nil && progress.generation == generation {
+		return progress, nil
+	}
+	low, _ := j.Replica.State.Slots()
+	// Proposals from older releases precede the marker in the log, so the scan sees them.
+	done, err := j.markBackfill(ctx, b, backfillBegun)
+	if err != nil {
+		return nil, err
+	}
+	j.backfills[b.Name] = &backfillProgress{
+		Backfill: b, generation: generation, began: j.Replica.Clock.Base.Now(), done: done, next: low,
+	}
+	return j.backfills[b.Name], nil
+}
+
+// tableScan is one pass over a table for several backfills.
+type tableScan struct {
+	table      record.Table
+	next, high record.Slot
+	// running holds the backfills that have not failed, in their configured order, and failed the errors of the others.
+	running []*backfillProgress
+	failed  error
+	records int // records read so far
+}
+
+// backfillTable scans a table for some of its backfills, and marks those that reach its end as done.
+func (j *jobs) backfillTable(ctx context.Context, table record.Table, backfills []*backfillProgress) error {
+	_, high := j.Replica.State.Slots()
+	scan := &tableScan{table: table, next: high + 1, high: high, running: backfills}
+	for _, b := range backfills {
+		scan.next = min(scan.next, b.next)
+	}
+	for scan.next <= high && len(scan.running) > 0 {
+		err := j.Replica.Host.Workers.Scheduler.Run(ctx, background.Backfill, func(ctx context.Context) error {
+			return j.backfillSome(ctx, scan)
+		})
+		if err != nil {
+			return errors.Join(scan.failed, err)
+		}
+	}
+	j.Replica.Host.Log.Debug("scanned a table for backfills", "shard", j.Replica.ID, "table", table, "records", scan.records)
+	for _, b := range scan.running {
+		if b.generation != j.claim().Generation {
+			continue // a split or merge has changed the slots, so the next call begins again
+		}
+		if _, err := j.markBackfill(ctx, b.Backfill, BackfillDone); err != nil {
+			return errors.Join(scan.failed, err)
+		}
+		b.done = true
+		j.scanEnded(ctx, b.owed > 0, b.began, "a shard is backfilled", "backfill", b.Name, "decisions", b.owed)
+	}
+	return scan.failed
+}
+
+// backfillSome reads the next batch of records, and runs the transactions of each backfill in turn.
+func (j *jobs) backfillSome(ctx context.Context, scan *tableScan) error {
+	txns := make([][]shard.BatchTxn, len(scan.running))
+	looked, next, err := j.walk(ctx, scan.table, scan.next, scan.high, func(_ *storage.View, found record.Record) error {
+		slot := found.Key.Slot()
+		for i, b := range scan.running {
+			if slot < b.next {
+				continue // an earlier scan got further with this backfill than with another
+			}
+			if txn, owed := b.TxnFor(found); owed {
+				txns[i] = append(txns[i], txn)
+			}
 		}
 		return nil
 	})
-	for len(asks) > 0 && err == nil {
-		some := asks[:min(len(asks), reindexAtOnce)]
-		for _, resp := range j.all.UpdateAll(ctx, some) {
-			err = errors.Join(err, resp.Err)
-		}
-		err = errors.Join(err, background.Yield(ctx))
-		asks, walk.owed = asks[len(some):], walk.owed+len(some)
-	}
-	if !j.Replica.Established() {
-		return errors.Join(errLeaderChanged, err)
-	}
 	if err != nil {
 		return err
 	}
-	walk.next = next
+	var running []*backfillProgress
+	for i, b := range scan.running {
+		err := j.runInBatches(ctx, txns[i])
+		if !j.Replica.Established() {
+			return errors.Join(errLeaderChanged, err)
+		}
+		b.owed += len(txns[i])
+		if err != nil {
+			scan.failed = errors.Join(scan.failed, fmt.Errorf("backfill %s: %w", b.Name, err))
+			continue
+		}
+		b.next = max(b.next, next)
+		running = append(running, b)
+	}
+	scan.running, scan.next = running, next
+	scan.records += looked
 	defer background.Waiting(ctx).Done()
 	return j.Replica.Host.Workers.Scheduler.WaitBytes(ctx, background.Backfill, looked*lookedBytes, background.NoLimit)
+}
+
+// runInBatches runs transactions, and stops after the first batch in which one fails.
+func (j *jobs) runInBatches(ctx context.Context, txns []shard.BatchTxn) error {
+	for batch := range slices.Chunk(txns, reindexAtOnce) {
+		var err error
+		for _, result := range j.all.UpdateAll(ctx, batch) {
+			err = errors.Join(err, result.Err)
+		}
+		if err != nil {
+			return err
+		}
+		if err := background.Yield(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // The values of a backfill marker.

@@ -65,16 +65,10 @@ func (a *Supervisor) ReindexLoop(ctx context.Context) {
 				complete = false
 				continue // keep both shards' markers equal until the merge
 			}
-			// A failed backfill resumes where it stopped.
-			var failed error
-			for _, b := range j.all.config.Backfills {
-				if version < b.Since {
-					continue // older nodes could still write records that need it
-				}
-				if err := j.Backfill(ctx, b); err != nil {
-					failed = errors.Join(failed, err)
-				}
-			}
+			due := slices.DeleteFunc(slices.Clone(a.config.Backfills), func(b Backfill) bool {
+				return version < b.Since // older nodes could still write records that need it
+			})
+			failed := j.Backfill(ctx, due...)
 			// Wait until no older node can write records in the old format.
 			if version >= j.all.config.composedSince() && !j.IsReindexed(ctx) {
 				failed = errors.Join(failed, j.Reindex(ctx))

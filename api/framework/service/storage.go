@@ -31,9 +31,11 @@ type Storage struct {
 type Backfill struct {
 	// Name is persisted and must not change.
 	Name string
-	// Since is the cluster version from which new writes need no backfill.
+	// If set, Since is the cluster version from which new writes need no backfill. It is needed only while a release
+	// without the backfill can connect.
 	Since int
 	Table record.Table
 	// Update returns the transaction that a record needs, on any subject, or nil. The transaction must be idempotent.
+	// The backfills of a table share one scan, so none may need another to have finished.
 	Update func(record.Record) (record.Subject, txn.Func)
 }
