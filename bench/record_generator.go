@@ -1,10 +1,12 @@
 package bench
 
 import (
-	"encoding/hex"
 	"fmt"
 	"math/rand/v2"
 	"strconv"
+	"strings"
+
+	"github.com/google/uuid"
 
 	"vertebra/api/services/pointers"
 	"vertebra/bench/people"
@@ -120,11 +122,5 @@ func uuidOf(rng *rand.Rand) string {
 		b[i] = byte(rng.Uint32())
 	}
 	b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80
-	text := []byte(hex.EncodeToString(b[:4]) + "-" + hex.EncodeToString(b[4:6]) + "-" + hex.EncodeToString(b[6:8]) + "-" + hex.EncodeToString(b[8:10]) + "-" + hex.EncodeToString(b[10:]))
-	for i, c := range text {
-		if c >= 'a' {
-			text[i] = c - 'a' + 'A'
-		}
-	}
-	return string(text)
+	return strings.ToUpper(uuid.UUID(b).String())
 }

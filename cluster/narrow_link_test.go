@@ -33,7 +33,7 @@ func TestStatusFindsAnUnusedNarrowLink(t *testing.T) {
 		for range 10 {
 			for _, n := range nodes {
 				s := currentStatus(t, n)
-				if s.Healthy || !mentions(s, placement.Risk, "n2", "narrow link to n3", "3K/s") ||
+				if s.Healthy || !mentions(s, placement.Risk, "n2", "narrow link to n3", "which carries 2.") ||
 					s.CanStop("n1").CanStop || !s.CanStop("n3").CanStop || !s.Losses("n1")[0].Stops {
 					t.Fatal(s.Text())
 				}

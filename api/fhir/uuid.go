@@ -1,17 +1,6 @@
 package fhir
 
-// IsUUID reports whether s has the form of a UUID.
-func IsUUID(s string) bool {
-	if len(s) != 36 {
-		return false
-	}
-	for i := range len(s) {
-		c := s[i]
-		dash := i == 8 || i == 13 || i == 18 || i == 23
-		hex := c >= '0' && c <= '9' || c >= 'a' && c <= 'f' || c >= 'A' && c <= 'F'
-		if dash != (c == '-') || !dash && !hex {
-			return false
-		}
-	}
-	return true
-}
+import "github.com/google/uuid"
+
+// IsUUID reports whether s has the usual form of a UUID, with hyphens and without braces or a prefix.
+func IsUUID(s string) bool { return len(s) == 36 && uuid.Validate(s) == nil }

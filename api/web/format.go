@@ -3,11 +3,13 @@ package web
 import (
 	"fmt"
 	"math"
-	"strconv"
 	"strings"
 	"time"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/dustin/go-humanize"
+	"github.com/dustin/go-humanize/english"
 
 	"vertebra/api/fhir/calendar"
 )
@@ -41,24 +43,15 @@ func day(text string) string {
 	return day
 }
 
-// count formats a number and a noun, adding "s" for the plural.
-func count(n int, noun string) string {
-	if n != 1 {
-		noun += "s"
-	}
-	return Figure(float64(n)) + " " + noun
-}
+// count formats a number and a noun, in the plural if necessary.
+func count(n int, noun string) string { return english.Plural(n, noun, "") }
 
 // Figure formats a non-negative number with thousands separators, or with one decimal if it is below ten.
 func Figure(value float64) string {
 	if value < 10 {
 		return strings.TrimSuffix(fmt.Sprintf("%.1f", value), ".0")
 	}
-	digits := strconv.FormatFloat(math.Round(value), 'f', 0, 64)
-	for i := len(digits) - 3; i > 0; i -= 3 {
-		digits = digits[:i] + "," + digits[i:]
-	}
-	return digits
+	return humanize.Comma(int64(math.Round(value)))
 }
 
 // Latency formats a duration in seconds or milliseconds.

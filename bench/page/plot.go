@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/dustin/go-humanize"
 )
 
 // plot is a picture of lines over two axes. It is drawn as SVG.
@@ -262,14 +264,7 @@ func number(v float64) string {
 	if v = math.Round(v*1e6) / 1e6; v != math.Trunc(v) || math.Abs(v) < 1000 {
 		return strconv.FormatFloat(v, 'g', 6, 64)
 	}
-	digits := strconv.FormatFloat(math.Abs(v), 'f', 0, 64)
-	for at := len(digits) - 3; at > 0; at -= 3 {
-		digits = digits[:at] + "," + digits[at:]
-	}
-	if v < 0 {
-		return "-" + digits
-	}
-	return digits
+	return humanize.Comma(int64(v))
 }
 
 // share is how far along an axis a value is, 0 to 1.

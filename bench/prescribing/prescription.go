@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/google/uuid"
+
 	"vertebra/api/services/prescriptions"
 )
 
@@ -59,7 +61,7 @@ func (s Series) At(place int) Prescription {
 	key := strings.ToUpper(hex.EncodeToString(id[:3])) + "-A83008-" + strings.ToUpper(hex.EncodeToString(id[3:6]))[:5]
 	return Prescription{
 		ID:   key + string(prescriptions.CheckCharacter(key)),
-		Long: uuid(drawn("long")), Items: [2]string{uuid(drawn("first")), uuid(drawn("second"))}, Message: uuid(drawn("order")),
+		Long: uuidOf(drawn("long")), Items: [2]string{uuidOf(drawn("first")), uuidOf(drawn("second"))}, Message: uuidOf(drawn("order")),
 		Number:   Number(int(binary.BigEndian.Uint32(id[8:])) % s.Patients),
 		Pharmacy: Pharmacy(int(binary.BigEndian.Uint32(id[12:])) % s.Pharmacies),
 	}
@@ -82,10 +84,9 @@ func Number(place int) string {
 	}
 }
 
-func uuid(b [32]byte) string {
+func uuidOf(b [32]byte) string {
 	b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80
-	h := hex.EncodeToString(b[:16])
-	return h[:8] + "-" + h[8:12] + "-" + h[12:16] + "-" + h[16:20] + "-" + h[20:]
+	return uuid.UUID(b[:16]).String()
 }
 
 // Order returns the signed order message.

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/dustin/go-humanize"
 )
 
 // FellowVoters returns the reachable servers that vote in a shard together with a node. Writes may come to depend on
@@ -32,7 +34,7 @@ func (s Status) narrowLinkProblems() (found []Problem) {
 		evidence := "which did not carry a probe in time"
 		if l := fan.narrowest; l.BytesPerSecond > 0 {
 			evidence = fmt.Sprintf("which carries %s/s and needs %s/s",
-				size(uint64(l.BytesPerSecond)), size(uint64(l.NeedsBytesPerSecond)))
+				humanize.IBytes(uint64(l.BytesPerSecond)), humanize.IBytes(uint64(l.NeedsBytesPerSecond)))
 		}
 		found = append(found, Problem{Severity: Risk, Kind: KindLinkNarrow, Node: fan.node.ID, Text: fmt.Sprintf(
 			"%s (%s) has a narrow link to %s, %s: writes may stall if another node stops; check the network in both directions",

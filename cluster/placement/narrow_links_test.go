@@ -16,13 +16,13 @@ func TestNarrowLinksCarryNoMajority(t *testing.T) {
 		problem   string
 	}{
 		{"one direction", 3, func(w faultyWorld) { w.link("n02", "n01", narrow) },
-			"n01 n02", "n01 (leeds) has a narrow link to n02, which carries 3K/s and needs 100K/s"},
+			"n01 n02", "n01 (leeds) has a narrow link to n02, which carries 3.0 KiB/s and needs 100 KiB/s"},
 		{"a failed measurement", 3, func(w faultyWorld) { w.link("n02", "n01", Link{State: LinkNarrow}) },
 			"n01 n02", "did not carry a probe in time"},
 		{"a failed measurement and a result", 3, func(w faultyWorld) {
 			w.link("n01", "n02", Link{State: LinkNarrow})
 			w.link("n02", "n01", narrow)
-		}, "n01 n02", "3K/s"},
+		}, "n01 n02", "3.0 KiB/s"},
 		{"one link of five nodes", 5, func(w faultyWorld) { w.link("n02", "n01", narrow) },
 			"n01 n02 n03 n04 n05", "narrow link to n02"},
 		{"all links of one of five nodes, which may be elected", 5, func(w faultyWorld) {

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/dustin/go-humanize"
 )
 
 // Split is a plan to hand the upper half of a shard's slots to a new shard. Progress is not recorded here but derived
@@ -148,7 +150,7 @@ func (p Placement) DueSplit(groups []Group, nodes []Node, settings Settings) (_ 
 	switch shards := len(p.Shards) - 1; {
 	case len(p.Splits)+len(p.Merges) > 0:
 	case largest.Bytes >= hugeBytes, largest.Bytes >= largeBytes && shards < plannedShards:
-		return largest.Shard, fmt.Sprintf("it takes %s, and a lost replica takes long to copy", size(largest.Bytes))
+		return largest.Shard, fmt.Sprintf("it takes %s, and a lost replica takes long to copy", humanize.IBytes(largest.Bytes))
 	case largest.Bytes > 0 && shards < leaders:
 		return largest.Shard, fmt.Sprintf("%s may lead, and there %s %s", count(leaders, "node"), verb(shards, "is", "are"), count(shards, "shard"))
 	}

@@ -61,7 +61,7 @@ func TestWhenASplitIsDue(t *testing.T) {
 		{"a small shard", p, 3, Group{Shard: 2, Bytes: minSplitBytes - 1}, ""},
 		{"a node with nothing to lead", p, 3, Group{Shard: 2, Bytes: minSplitBytes}, "3 nodes may lead, and there are 2 shards"},
 		{"a shard for each node", p, 2, Group{Shard: 2, Bytes: largeBytes - 1}, ""},
-		{"a large shard", p, 2, Group{Shard: 2, Bytes: largeBytes}, "it takes 4G"},
+		{"a large shard", p, 2, Group{Shard: 2, Bytes: largeBytes}, "it takes 4.0 GiB"},
 		{"a size from before a split", p, 2, Group{Shard: 2, Bytes: largeBytes, Generation: 1}, ""},
 		{"the control group", p, 2, Group{Bytes: largeBytes}, ""},
 		{"another split under way", under, 2, Group{Shard: 2, Bytes: largeBytes}, ""},

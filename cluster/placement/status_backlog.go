@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/dustin/go-humanize"
 )
 
 // Backlog describes the background work of one kind that waits on disk.
@@ -43,7 +45,7 @@ func (b Backlog) CountsReplicas() bool { return b.Kind == CopyBacklog || b.Kind 
 func (b Backlog) Summary() string {
 	text := count(int(b.Items), "replica") + " to " + b.Kind
 	if b.Bytes > 0 {
-		text += " (" + size(b.Bytes) + ")"
+		text += " (" + humanize.IBytes(b.Bytes) + ")"
 	}
 	text += fmt.Sprintf(", %d%% done", b.Percent)
 	if b.SecondsLeft <= 0 {

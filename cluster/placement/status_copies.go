@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/dustin/go-humanize"
 )
 
 // CopyPhase says what a [Copy] is doing.
@@ -99,5 +101,5 @@ func (c Copy) progress() string {
 	case c.BytesTotal == 0:
 		return "-"
 	}
-	return fmt.Sprintf("%d%% of %s", 100*c.Bytes/c.BytesTotal, size(c.BytesTotal))
+	return fmt.Sprintf("%d%% of %s", 100*c.Bytes/c.BytesTotal, humanize.IBytes(c.BytesTotal))
 }

@@ -13,10 +13,10 @@ func TestStatusShowsCopies(t *testing.T) {
 		Copy{Shard: 8, Node: "n5", Phase: CopyPreparing},
 	)
 	const want = `
-COPY OF  TO  NOW                   PROGRESS      DONE IN
-7        n4  receiving             40% of 95G    45m0s
-8        n5  preparing             -             not known
-9        n4  catching up, stalled  52000 behind  not known
+COPY OF  TO  NOW                   PROGRESS       DONE IN
+7        n4  receiving             40% of 95 GiB  45m0s
+8        n5  preparing             -              not known
+9        n4  catching up, stalled  52000 behind   not known
 `
 	if text := s.Text(); !strings.HasSuffix(text, want) {
 		t.Errorf("got:\n%s\nwant at the end:%s", text, want)

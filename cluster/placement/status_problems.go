@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/dustin/go-humanize"
 )
 
 // Severity is the urgency of a [Problem].
@@ -261,7 +263,7 @@ func (s Status) nodeProblems(n NodeStatus) (found []Problem) {
 	if n.Busy.ReadOnly && n.Up && n.State != Removed {
 		report(Risk, KindReadOnly,
 			"is read-only: its disk is full or failing, %s free; free up disk space so that it can accept writes",
-			size(n.Busy.DiskFreeBytes))
+			humanize.IBytes(n.Busy.DiskFreeBytes))
 	}
 	if n.Busy.ClockAhead && n.Up && n.State != Removed {
 		report(Risk, KindClock,

@@ -7,6 +7,9 @@ import (
 	"strings"
 	"text/tabwriter"
 	"time"
+
+	"github.com/dustin/go-humanize"
+	"github.com/dustin/go-humanize/english"
 )
 
 // maxRows is the number of shards above which the status omits healthy ones, so that problems stay on the screen.
@@ -33,7 +36,7 @@ func (s Status) Text() string {
 	}
 	table(&b, "NODE\tDC\tSTATE\tUP\tLEADS\tVOTES\tLEARNS\tWRITES/S\tREADS/S\tCPU\tFREE\tVERSION", len(nodes), func(i int) string {
 		n := nodes[i]
-		free := size(n.Busy.DiskFreeBytes)
+		free := humanize.IBytes(n.Busy.DiskFreeBytes)
 		if n.Busy.ReadOnly {
 			free += " read-only"
 		}
@@ -121,7 +124,7 @@ func (s Status) NodesText() string {
 	table(&b, "NODE\tDC\tSTATE\tFOR\tUP\tHOLDS\tCAPACITY\tUSED\tFREE\tHTTP\tGRPC\tPEER\tGOSSIP\tINCARNATION\tVERSION", len(s.Nodes), func(i int) string {
 		n := s.Nodes[i]
 		return fmt.Sprintf("%s\t%s\t%s\t%s\t%s\t%d\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s", n.ID, n.DataCentre, n.State, formatElapsed(n.Since, s.At), yes(n.Up),
-			n.Votes+n.Learns, n.capacity(), size(n.Busy.DiskUsedBytes), size(n.Busy.DiskFreeBytes), orDash(n.Addresses.HTTP), orDash(n.Addresses.GRPC),
+			n.Votes+n.Learns, n.capacity(), humanize.IBytes(n.Busy.DiskUsedBytes), humanize.IBytes(n.Busy.DiskFreeBytes), orDash(n.Addresses.HTTP), orDash(n.Addresses.GRPC),
 			orDash(n.Addresses.Peer), orDash(n.Addresses.Gossip), orDash(n.Incarnation), orDash(n.Version))
 	})
 	return strings.TrimSuffix(b.String(), "\n")
@@ -225,12 +228,7 @@ func table(b *strings.Builder, head string, rows int, row func(int) string) {
 	b.WriteByte('\n')
 }
 
-func count(n int, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
-}
+func count(n int, noun string) string { return english.Plural(n, noun, "") }
 
 // formatElapsed formats the time elapsed since an event, clamped to zero in case of clock skew.
 func formatElapsed(since, now time.Time) string {
@@ -241,16 +239,6 @@ func formatElapsed(since, now time.Time) string {
 }
 
 func orDash(text string) string { return cmp.Or(text, "-") }
-
-// size formats a byte count with a binary unit.
-func size(bytes uint64) string {
-	const unit = 1024
-	value, units := float64(bytes), "BKMGTP"
-	for len(units) > 1 && value >= unit {
-		value, units = value/unit, units[1:]
-	}
-	return fmt.Sprintf("%.0f%c", value, units[0])
-}
 
 // String formats the loss for display.
 func (l Loss) String() string {

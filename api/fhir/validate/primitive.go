@@ -168,16 +168,7 @@ func isOID(s string) bool {
 
 func isUUID(s string) bool {
 	id, ok := strings.CutPrefix(s, "urn:uuid:")
-	if !ok || len(id) != 36 {
-		return false
-	}
-	for i := range len(id) {
-		c, hyphen := id[i], i == 8 || i == 13 || i == 18 || i == 23
-		if hyphen && c != '-' || !hyphen && !isDigit(c) && (c < 'a' || c > 'f') {
-			return false
-		}
-	}
-	return true
+	return ok && fhir.IsUUID(id) && id == strings.ToLower(id)
 }
 
 // base64Alphabet marks the characters of base64, including the padding. Signatures and attachments are the longest

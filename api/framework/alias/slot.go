@@ -8,6 +8,8 @@ import (
 	"math/bits"
 	"unsafe"
 
+	"github.com/google/uuid"
+
 	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
@@ -18,12 +20,11 @@ import (
 // The slot is not encoded in the UUID, because a client could choose an ID of the same form, and every lookup would
 // then have to check two places.
 func NewIDInSlot(random io.Reader, kind, prefix string, subject record.Subject) (Name, error) {
-	var seed [16]byte
-	if _, err := io.ReadFull(random, seed[:]); err != nil {
+	seed, err := uuid.NewRandomFromReader(random)
+	if err != nil {
 		return Name{}, fmt.Errorf("alias: generate an ID: %w", err)
 	}
-	seed[6], seed[8] = seed[6]&0x0f|0x40, seed[8]&0x3f|0x80
-	text := fmt.Appendf(nil, "%s/%s%x-%x-%x-%x-%x", kind, prefix, seed[:4], seed[4:6], seed[6:8], seed[8:10], seed[10:])
+	text := []byte(kind + "/" + prefix + seed.String())
 	home, last := subject.Slot(), text[len(text)-12:]
 	counter := binary.BigEndian.Uint64(seed[8:])
 	const tries = 1 << 18 // all fail with probability e^-64

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/google/uuid"
+
 	"vertebra/api/fhir"
 )
 
@@ -63,7 +65,7 @@ func (c *Carrier) Random(purpose, formerID string) io.Reader {
 func (c *Carrier) UUID(former string) string {
 	b := c.Hash("uuid", strings.ToLower(former))
 	b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80
-	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:16])
+	return uuid.UUID(b[:16]).String()
 }
 
 // Text returns what replaces free text that is stored outside a FHIR resource: a notice, unless the text is empty.

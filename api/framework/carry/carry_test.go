@@ -140,3 +140,11 @@ func FuzzRewrite(f *testing.F) {
 		}
 	})
 }
+
+// An operation that resumes after an upgrade must derive the IDs of the copies that it has already stored.
+func TestDerivedUUIDNeverChanges(t *testing.T) {
+	c := &Carrier{secret: []byte("secret")}
+	if got, want := c.UUID("FORMER-ID"), "f94fa3d5-c58c-44a5-bfeb-8ef18b6d8952"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}

@@ -3,14 +3,15 @@ package service
 import (
 	"fmt"
 	"io"
+
+	"github.com/google/uuid"
 )
 
 // NewUUID returns a random UUID (RFC 9562, version 4).
 func NewUUID(random io.Reader) (string, error) {
-	var b [16]byte
-	if _, err := io.ReadFull(random, b[:]); err != nil {
+	id, err := uuid.NewRandomFromReader(random)
+	if err != nil {
 		return "", fmt.Errorf("api: make a UUID: %w", err)
 	}
-	b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80
-	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:]), nil
+	return id.String(), nil
 }

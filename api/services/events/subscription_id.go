@@ -1,11 +1,13 @@
 package events
 
 import (
-	"encoding/hex"
 	"fmt"
 	"io"
 	"strings"
 
+	"github.com/google/uuid"
+
+	"vertebra/api/fhir"
 	"vertebra/storage/record"
 )
 
@@ -48,35 +50,12 @@ func NewOrganisationID(random io.Reader) (string, error) {
 func formatUUID(b [16]byte, variant byte) string {
 	b[6] = b[6]&0x0f | 0x40
 	b[8] = b[8]&0x1f | variant
-	text := make([]byte, 36)
-	at := 0
-	for i, part := range [...]int{4, 2, 2, 2, 6} {
-		if i > 0 {
-			text[at] = '-'
-			at++
-		}
-		hex.Encode(text[at:], b[:part])
-		copy(b[:], b[part:])
-		at += 2 * part
-	}
-	return string(text)
+	return uuid.UUID(b).String()
 }
 
-// isUUID4 reports whether id has the form of a random UUID.
+// isUUID4 reports whether id has the version and variant of a random UUID.
 func isUUID4(id string) bool {
-	if len(id) != 36 || id[14] != '4' {
-		return false
-	}
-	for i, c := range []byte(id) {
-		if dash := i == 8 || i == 13 || i == 18 || i == 23; dash != (c == '-') || !dash && strings.IndexByte("0123456789abcdefABCDEF", c) < 0 {
-			return false
-		}
-	}
-	switch id[19] {
-	case '8', '9', 'a', 'b', 'A', 'B':
-		return true
-	}
-	return false
+	return fhir.IsUUID(id) && id[14] == '4' && strings.IndexByte("89abAB", id[19]) >= 0
 }
 
 // IsExplicitID reports whether an ID is that of an explicit subscription.

@@ -57,9 +57,9 @@ func (s *fakeShards) wantShown(id ID, state string) {
 // reopen withdraws a notification and returns its issue.
 func (s *fakeShards) reopen(n *Notification) {
 	s.t.Helper()
-	withdrawal := &Withdraw{Message: uuid(0x701), ID: n.ID, Person: patient, Notification: n.Message}
+	withdrawal := &Withdraw{Message: testID(0x701), ID: n.ID, Person: patient, Notification: n.Message}
 	must2(s.t)(s.service().Withdraw(background, withdrawal, none))
-	back := &Return{Message: uuid(0x702), ID: n.ID, Person: patient, Release: n.Release}
+	back := &Return{Message: testID(0x702), ID: n.ID, Person: patient, Release: n.Release}
 	must2(s.t)(s.service().Return(background, back, none))
 }
 
@@ -187,7 +187,7 @@ func TestNominatedReleaseGetsPastOverdueExpiries(t *testing.T) {
 	valid := acute(maxPlanned+1, s.now)
 	must2(t)(s.service().Order(background, valid, none))
 	for poll := range 2 {
-		_, _ = s.service().ReleaseNominated(background, &Release{By: pharmacy, Response: string(uuid(0x700 + poll))})
+		_, _ = s.service().ReleaseNominated(background, &Release{By: pharmacy, Response: string(testID(0x700 + poll))})
 	}
 	s.want(valid.ID, "*0002(0008 0008)")
 	s.want(newID(1), "*0004(0006 0006)")

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/google/uuid"
+
 	"vertebra/api/framework/txn"
 )
 
@@ -104,9 +106,9 @@ func (c *coder) cutText() string {
 	c.data = c.data[n:]
 	switch form {
 	case formLower:
-		return formatUUID(raw)
+		return uuid.UUID(raw).String()
 	case formUpper:
-		return strings.ToUpper(formatUUID(raw))
+		return strings.ToUpper(uuid.UUID(raw).String())
 	}
 	return string(raw)
 }
@@ -119,18 +121,13 @@ func packUUID(text string) ([]byte, int) {
 	if err != nil || len(raw) != 16 {
 		return nil, formPlain
 	}
-	switch lower := formatUUID(raw); text {
+	switch lower := uuid.UUID(raw).String(); text {
 	case lower:
 		return raw, formLower
 	case strings.ToUpper(lower):
 		return raw, formUpper
 	}
 	return nil, formPlain
-}
-
-func formatUUID(raw []byte) string {
-	h := hex.EncodeToString(raw)
-	return h[:8] + "-" + h[8:12] + "-" + h[12:16] + "-" + h[16:20] + "-" + h[20:]
 }
 
 // count encodes or decodes a number from 0 to most.

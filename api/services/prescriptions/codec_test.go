@@ -55,3 +55,16 @@ func BenchmarkNotify(b *testing.B) {
 		}
 	}
 }
+
+func TestStoredUUIDsNeverChange(t *testing.T) {
+	const raw = "\xf9\x4f\xa3\xd5\xc5\x8c\x44\xa5\xbf\xeb\x8e\xf1\x8b\x6d\x89\x52"
+	for stored, want := range map[string]string{
+		"\x31" + raw: "f94fa3d5-c58c-44a5-bfeb-8ef18b6d8952",
+		"\x32" + raw: "F94FA3D5-C58C-44A5-BFEB-8EF18B6D8952",
+	} {
+		c := coder{data: []byte(stored)}
+		if got := c.cutText(); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}

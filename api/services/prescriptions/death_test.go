@@ -20,7 +20,7 @@ func TestDeathStopsManyPrescriptionsInSteps(t *testing.T) {
 	}
 	key := record.Key{Subject: patient, Table: record.Demographics}
 	s.Records[key] = record.Record{Key: key, Version: 3, Body: []byte(`{"deceasedDateTime":"2026-03-01"}`)}
-	_, err := s.service().Release(background, &Release{ID: newID(orders), By: corner, Response: string(uuid(2))}, none)
+	_, err := s.service().Release(background, &Release{ID: newID(orders), By: corner, Response: string(testID(2))}, none)
 	refused(t, err, IsCancelled)
 	steps := 0
 	for more := true; more; steps++ {
@@ -53,9 +53,9 @@ func TestDeathAfterAMerge(t *testing.T) {
 	s.give(acute(3, s.now))
 	key := record.Key{Subject: retained, Table: record.Demographics}
 	s.Records[key] = record.Record{Key: key, Version: 3, Body: []byte(`{"resourceType":"Patient","deceasedDateTime":"2026-03-01"}`)}
-	_, err := merged.ReleaseNominated(background, &Release{By: pharmacy, Response: string(uuid(1))})
+	_, err := merged.ReleaseNominated(background, &Release{By: pharmacy, Response: string(testID(1))})
 	refused(t, err, NoMore)
-	_, err = merged.Release(background, &Release{ID: newID(1), By: corner, Response: string(uuid(2))}, none)
+	_, err = merged.Release(background, &Release{ID: newID(1), By: corner, Response: string(testID(2))}, none)
 	refused(t, err, IsCancelled)
 	_, err = merged.Order(background, acute(4, s.now), none)
 	refused(t, err, Deceased)

@@ -27,9 +27,9 @@ func TestReleaseAndReturn(t *testing.T) {
 	if !errors.As(err, &held) || held.Holder.Organisation != "VNFKT" || string(held.Holder.Owner) != `{"owner":1}` || string(held.Holder.Agent) != `{"agent":1}` {
 		t.Errorf("with another dispenser: %v %+v", err, held)
 	}
-	_, err = s.service().Return(background, &Return{Message: uuid(2), ID: o.ID, Person: "9999999387", Release: c.Response, Reason: "0003"}, none)
+	_, err = s.service().Return(background, &Return{Message: testID(2), ID: o.ID, Person: "9999999387", Release: c.Response, Reason: "0003"}, none)
 	refused(t, err, OtherPerson)
-	must2(t)(s.service().Return(background, &Return{Message: uuid(2), ID: o.ID, Person: patient, Release: c.Response, Reason: "0003"}, none))
+	must2(t)(s.service().Return(background, &Return{Message: testID(2), ID: o.ID, Person: patient, Release: c.Response, Reason: "0003"}, none))
 	s.want(o.ID, "*0001(0007 0007)")
 	p := s.held(o.ID)
 	if p.Nominated != "" || len(p.Nominations) != 1 || p.CurrentIssue().Release != "" {
@@ -84,16 +84,16 @@ func TestDispenseAmendAndWithdraw(t *testing.T) {
 	s.want(o.ID, "*0006(0001 0002)")
 
 	for _, old := range []MessageID{first.Message, second.Message} {
-		_, err := s.service().Withdraw(background, &Withdraw{Message: uuid(5), ID: o.ID, Person: patient, Notification: old, Reason: "MU"}, none)
+		_, err := s.service().Withdraw(background, &Withdraw{Message: testID(5), ID: o.ID, Person: patient, Notification: old, Reason: "MU"}, none)
 		refused(t, err, InvalidTransition)
 	}
-	w := &Withdraw{Message: uuid(6), ID: o.ID, Person: patient, Notification: amended.Message, Reason: "MU"}
+	w := &Withdraw{Message: testID(6), ID: o.ID, Person: patient, Notification: amended.Message, Reason: "MU"}
 	must2(t)(s.service().Withdraw(background, w, none))
 	s.want(o.ID, "*0003(0001 0003)")
 	if again := must2(t)(s.service().Withdraw(background, w, none)); !again.Replayed {
 		t.Error("a withdrawal has an effect twice")
 	}
-	must2(t)(s.service().Withdraw(background, &Withdraw{Message: uuid(7), ID: o.ID, Person: patient, Notification: first.Message, Reason: "MU"}, none))
+	must2(t)(s.service().Withdraw(background, &Withdraw{Message: testID(7), ID: o.ID, Person: patient, Notification: first.Message, Reason: "MU"}, none))
 	s.want(o.ID, "*0002(0008 0008)")
 	if again := must2(t)(s.service().Notify(background, first, none)); !again.Replayed {
 		t.Error("a notification that was withdrawn comes back with its message")
@@ -130,9 +130,9 @@ func TestNotificationMustFit(t *testing.T) {
 	r := s.give(o)
 	for name, n := range map[string]*Notification{
 		"one item":     s.notice(o, r, Dispensed, ItemDispensed),
-		"another item": {Message: uuid(1), Items: []NotifiedItem{{ID: itemID(1), Status: ItemDispensed}, {ID: itemID(7), Status: ItemDispensed}}},
-		"twice one":    {Message: uuid(1), Items: []NotifiedItem{{ID: itemID(1), Status: ItemDispensed}, {ID: itemID(1), Status: ItemDispensed}}},
-		"three":        {Message: uuid(1), Items: []NotifiedItem{{ID: itemID(1)}, {ID: itemID(2)}, {ID: itemID(3)}}},
+		"another item": {Message: testID(1), Items: []NotifiedItem{{ID: itemID(1), Status: ItemDispensed}, {ID: itemID(7), Status: ItemDispensed}}},
+		"twice one":    {Message: testID(1), Items: []NotifiedItem{{ID: itemID(1), Status: ItemDispensed}, {ID: itemID(1), Status: ItemDispensed}}},
+		"three":        {Message: testID(1), Items: []NotifiedItem{{ID: itemID(1)}, {ID: itemID(2)}, {ID: itemID(3)}}},
 	} {
 		n.ID, n.Person, n.Status = o.ID, patient, Dispensed
 		if _, err := s.service().Notify(background, n, none); !errors.Is(err, ItemsDiffer) {
@@ -152,27 +152,27 @@ func TestClaims(t *testing.T) {
 	r := s.give(o)
 	must2(t)(s.service().Notify(background, s.notice(o, r, Dispensed, ItemDispensed, ItemDispensed), none))
 	var held *HeldError
-	if _, err := s.service().Claim(background, &Claim{Message: uuid(1), ID: o.ID, Person: patient, By: corner}, none); !errors.As(err, &held) {
+	if _, err := s.service().Claim(background, &Claim{Message: testID(1), ID: o.ID, Person: patient, By: corner}, none); !errors.As(err, &held) {
 		t.Errorf("a claim of another pharmacy: %v", err)
 	}
-	first := &Claim{Message: uuid(1), ID: o.ID, Person: patient, By: pharmacy, Body: []byte(`{"claim":1}`)}
+	first := &Claim{Message: testID(1), ID: o.ID, Person: patient, By: pharmacy, Body: []byte(`{"claim":1}`)}
 	must2(t)(s.service().Claim(background, first, none))
 	s.want(o.ID, "*0008(0001 0001)")
-	_, err := s.service().Claim(background, &Claim{Message: uuid(2), ID: o.ID, Person: patient}, none)
+	_, err := s.service().Claim(background, &Claim{Message: testID(2), ID: o.ID, Person: patient}, none)
 	refused(t, err, NotClaimable)
-	amended := &Claim{Message: uuid(3), ID: o.ID, Person: patient, Replaces: uuid(9)}
+	amended := &Claim{Message: testID(3), ID: o.ID, Person: patient, Replaces: testID(9)}
 	_, err = s.service().Claim(background, amended, none)
 	refused(t, err, NotTheLast)
 	amended.Replaces = first.Message
 	must2(t)(s.service().Claim(background, amended, none))
-	last := &Claim{Message: uuid(4), ID: o.ID, Person: patient, Replaces: amended.Message}
+	last := &Claim{Message: testID(4), ID: o.ID, Person: patient, Replaces: amended.Message}
 	s.now = time.Date(2026, 4, 5, 22, 59, 0, 0, time.UTC)
 	must2(t)(s.service().Claim(background, last, none))
 	if claims := s.held(o.ID).Issues[0].Claims; len(claims) != 3 {
 		t.Errorf("%d claims are kept", len(claims))
 	}
 	s.now = time.Date(2026, 4, 5, 23, 0, 0, 0, time.UTC) // midnight in summer
-	_, err = s.service().Claim(background, &Claim{Message: uuid(5), ID: o.ID, Person: patient, Replaces: last.Message}, none)
+	_, err = s.service().Claim(background, &Claim{Message: testID(5), ID: o.ID, Person: patient, Replaces: last.Message}, none)
 	refused(t, err, AmendTooLate)
 }
 
@@ -183,16 +183,16 @@ func TestAmendedClaimOfAnEarlierIssue(t *testing.T) {
 	for issue := range 2 {
 		n := s.notice(o, s.give(o), Dispensed, ItemDispensed, ItemDispensed)
 		must2(t)(s.service().Notify(background, n, none))
-		must2(t)(s.service().Claim(background, &Claim{Message: uuid(1 + issue), ID: o.ID, Person: patient}, none))
+		must2(t)(s.service().Claim(background, &Claim{Message: testID(1 + issue), ID: o.ID, Person: patient}, none))
 		s.pass(21 * 24 * time.Hour)
 	}
 	s.now = time.Date(2026, 4, 5, 12, 0, 0, 0, time.UTC)
-	got := must2(t)(s.service().Claim(background, &Claim{Message: uuid(3), ID: o.ID, Person: patient, Replaces: uuid(1)}, none))
+	got := must2(t)(s.service().Claim(background, &Claim{Message: testID(3), ID: o.ID, Person: patient, Replaces: testID(1)}, none))
 	if issues := s.held(o.ID).Issues; got.Issue != 1 || len(issues[0].Claims) != 2 || len(issues[1].Claims) != 1 {
 		t.Errorf("issue %d has it: %v, %v", got.Issue, issues[0].Claims, issues[1].Claims)
 	}
-	for _, replaced := range []MessageID{uuid(1), uuid(9)} {
-		_, err := s.service().Claim(background, &Claim{Message: uuid(4), ID: o.ID, Person: patient, Replaces: replaced}, none)
+	for _, replaced := range []MessageID{testID(1), testID(9)} {
+		_, err := s.service().Claim(background, &Claim{Message: testID(4), ID: o.ID, Person: patient, Replaces: replaced}, none)
 		refused(t, err, NotTheLast)
 	}
 }
@@ -218,7 +218,7 @@ func TestCancelMarkedAndReturned(t *testing.T) {
 	if !s.held(o.ID).Issues[0].Items[0].Pending() {
 		t.Error("the item is not marked")
 	}
-	returned := &Return{Message: uuid(2), ID: o.ID, Person: patient, Release: r, Reason: "0003"}
+	returned := &Return{Message: testID(2), ID: o.ID, Person: patient, Release: r, Reason: "0003"}
 	for range 2 {
 		if got := must2(t)(s.service().Return(background, returned, none)); len(got.Subsequent) != 1 || got.Subsequent[0] != 0 {
 			t.Errorf("to be told: %v", got.Subsequent)
@@ -252,12 +252,12 @@ func TestCancelActiveWithdrawnAndReturned(t *testing.T) {
 	if got := must2(t)(s.service().Cancel(background, s.cancels(o, 0, otherDoctor), none)); got.CancelCode != CodeOtherPrescriber || s.held(o.ID).Issues[0].Items[0].Cancellation.By != doctor {
 		t.Errorf("another prescriber, who takes the place of the first: answer %s", got.CancelCode.Code())
 	}
-	must2(t)(s.service().Withdraw(background, &Withdraw{Message: uuid(3), ID: o.ID, Person: patient, Notification: n.Message}, none))
+	must2(t)(s.service().Withdraw(background, &Withdraw{Message: testID(3), ID: o.ID, Person: patient, Notification: n.Message}, none))
 	s.want(o.ID, "*0002(0008 0008)")
 	if !s.held(o.ID).Issues[0].Items[0].Pending() {
 		t.Error("the item is not marked")
 	}
-	got := must2(t)(s.service().Return(background, &Return{Message: uuid(4), ID: o.ID, Person: patient, Release: r, Reason: "0003"}, none))
+	got := must2(t)(s.service().Return(background, &Return{Message: testID(4), ID: o.ID, Person: patient, Release: r, Reason: "0003"}, none))
 	if len(got.Subsequent) != 1 {
 		t.Errorf("to be told: %v", got.Subsequent)
 	}
@@ -324,7 +324,7 @@ func TestDeferredCancellationEmitsEvent(t *testing.T) {
 	c := s.cancels(o, 0, doctor)
 	c.Body = []byte(`{"asked":1}`)
 	must2(t)(s.service().Cancel(background, c, none))
-	returned := &Return{Message: uuid(2), ID: o.ID, Person: patient, Release: r, Reason: "0003"}
+	returned := &Return{Message: testID(2), ID: o.ID, Person: patient, Release: r, Reason: "0003"}
 	for range 2 { // the retry must not emit another event
 		must2(t)(s.service().Return(background, returned, none))
 	}
@@ -351,7 +351,7 @@ func TestCancelWholeMarkedAndReturned(t *testing.T) {
 	for i := range o.Items {
 		must2(t)(s.service().Cancel(background, s.cancels(o, i, doctor), none))
 	}
-	must2(t)(s.service().Return(background, &Return{Message: uuid(2), ID: o.ID, Person: patient, Release: r, Reason: "0003"}, none))
+	must2(t)(s.service().Return(background, &Return{Message: testID(2), ID: o.ID, Person: patient, Release: r, Reason: "0003"}, none))
 	s.want(o.ID, "*0005(0005 0005)")
 }
 
@@ -399,7 +399,7 @@ func TestMoreEarlyCancellationsThanItems(t *testing.T) {
 	o := acute(1, s.now)
 	for i := range maxPlaceholders + 1 {
 		c := s.cancels(o, 0, doctor)
-		c.Item = string(uuid(i))
+		c.Item = string(testID(i))
 		_, err := s.service().Cancel(background, c, none)
 		if i < maxPlaceholders {
 			must(t, i, err)
@@ -417,7 +417,7 @@ func TestDeathStops(t *testing.T) {
 	n := s.notice(part, partly, Active, ItemDispensed, ItemOwing)
 	must2(t)(s.service().Notify(background, n, none))
 	must2(t)(s.service().Notify(background, s.notice(claimed, s.give(claimed), Dispensed, ItemDispensed, ItemDispensed), none))
-	must2(t)(s.service().Claim(background, &Claim{Message: uuid(7), ID: claimed.ID, Person: patient}, none))
+	must2(t)(s.service().Claim(background, &Claim{Message: testID(7), ID: claimed.ID, Person: patient}, none))
 	m, err := txn.Run(s, patient, s.stopAll)
 	if err != nil || len(m.Writes) != 3 {
 		t.Fatalf("%d writes, %v", len(m.Writes), err)
@@ -430,9 +430,9 @@ func TestDeathStops(t *testing.T) {
 	if err != nil || !again.IsZero() {
 		t.Errorf("a second death has an effect: %v", err)
 	}
-	must2(t)(s.service().Withdraw(background, &Withdraw{Message: uuid(8), ID: part.ID, Person: patient, Notification: n.Message, Reason: "MU"}, none))
+	must2(t)(s.service().Withdraw(background, &Withdraw{Message: testID(8), ID: part.ID, Person: patient, Notification: n.Message, Reason: "MU"}, none))
 	for id, release := range map[ID]string{given.ID: release, part.ID: partly} {
-		got := must2(t)(s.service().Return(background, &Return{Message: uuid(9), ID: id, Person: patient, Release: release, Reason: "0003"}, none))
+		got := must2(t)(s.service().Return(background, &Return{Message: testID(9), ID: id, Person: patient, Release: release, Reason: "0003"}, none))
 		if len(got.Subsequent) != 0 {
 			t.Errorf("told: %v", got.Subsequent)
 		}
@@ -445,7 +445,7 @@ func TestLifeEnds(t *testing.T) {
 	o := acute(1, s.now)
 	r := s.give(o)
 	must2(t)(s.service().Notify(background, s.notice(o, r, Dispensed, ItemDispensed, ItemDispensed), none))
-	must2(t)(s.service().Claim(background, &Claim{Message: uuid(5), ID: o.ID, Person: patient, Body: []byte(`{}`)}, none))
+	must2(t)(s.service().Claim(background, &Claim{Message: testID(5), ID: o.ID, Person: patient, Body: []byte(`{}`)}, none))
 	s.pass(35 * day)
 	s.want(o.ID, "*0008(0001 0001)")
 	s.pass(2 * day)
@@ -453,7 +453,7 @@ func TestLifeEnds(t *testing.T) {
 		t.Errorf("a deleted prescription is shown: %v", err)
 	}
 	other := acute(1, s.now)
-	other.Message = uuid(7)
+	other.Message = testID(7)
 	_, err := s.service().Order(background, other, none)
 	refused(t, err, Duplicate)
 	if got := must2(t)(s.service().Cancel(background, s.cancels(o, 0, doctor), none)); got.CancelCode != CodeUnknown {
@@ -473,7 +473,7 @@ func TestUpdates(t *testing.T) {
 	s := newFakeShards(t)
 	o := acute(1, s.now)
 	s.give(o)
-	u := &Update{Task: string(uuid(1)), ID: o.ID, Person: patient, Item: itemID(2), Status: "Ready to Collect", At: s.now, By: pharmacy}
+	u := &Update{Task: string(testID(1)), ID: o.ID, Person: patient, Item: itemID(2), Status: "Ready to Collect", At: s.now, By: pharmacy}
 	must2(t)(s.service().Update(background, u, none))
 	if got := s.held(o.ID).Issues[0].Items[1].Update; got.Status != "Ready to Collect" {
 		t.Errorf("%+v", got)
@@ -496,7 +496,7 @@ func TestUpdatesComeInAnyOrder(t *testing.T) {
 		{"With Pharmacy", 2 * day, "With Pharmacy"}, // from a wrong clock
 		{"Ready to Collect", -time.Hour, "Ready to Collect"}, {"Collected", 0, "Collected"}, {"With Pharmacy", -2 * time.Hour, "Collected"},
 	} {
-		u := &Update{Task: string(uuid(i + 1)), ID: o.ID, Person: patient, Item: itemID(2), Status: c.status, At: s.now.Add(c.after), By: pharmacy}
+		u := &Update{Task: string(testID(i + 1)), ID: o.ID, Person: patient, Item: itemID(2), Status: c.status, At: s.now.Add(c.after), By: pharmacy}
 		must2(t)(s.service().Update(background, u, none))
 		if got := s.held(o.ID).Issues[0].Items[1].Update.Status; got != c.shown {
 			t.Errorf("after %s: %s, want %s", c.status, got, c.shown)
@@ -511,7 +511,7 @@ func TestLateUpdateAppliesToItsIssue(t *testing.T) {
 	text := s.now
 	must2(t)(s.service().Notify(background, s.notice(o, s.give(o), Dispensed, ItemDispensed, ItemDispensed), none))
 	s.pass(25 * day)
-	must2(t)(s.service().Release(background, &Release{ID: o.ID, By: pharmacy, Response: string(uuid(0x77))}, none))
+	must2(t)(s.service().Release(background, &Release{ID: o.ID, By: pharmacy, Response: string(testID(0x77))}, none))
 	for i, c := range []struct {
 		at     time.Time
 		status string
@@ -521,7 +521,7 @@ func TestLateUpdateAppliesToItsIssue(t *testing.T) {
 		{s.now.Truncate(day), "With Pharmacy", [2]string{"Collected", "With Pharmacy"}},
 		{text.AddDate(-1, 0, 0), "Ready to Collect", [2]string{"Collected", "With Pharmacy"}},
 	} {
-		u := &Update{Task: string(uuid(i + 1)), ID: o.ID, Person: patient, Item: itemID(1), Status: c.status, At: c.at, By: pharmacy}
+		u := &Update{Task: string(testID(i + 1)), ID: o.ID, Person: patient, Item: itemID(1), Status: c.status, At: c.at, By: pharmacy}
 		must2(t)(s.service().Update(background, u, none))
 		issues := s.held(o.ID).Issues
 		if got := [2]string{issues[0].Items[0].Update.Status, issues[1].Items[0].Update.Status}; got != c.shown {
@@ -536,9 +536,9 @@ func TestChangesAreBounded(t *testing.T) {
 	release := s.give(o)
 	var err error
 	for i := 0; i < MaxChanges && err == nil; i += 2 {
-		_, err = s.service().Return(background, &Return{Message: uuid(0x100 + i), ID: o.ID, Person: patient, Release: release, Reason: "0003", By: pharmacy}, none)
+		_, err = s.service().Return(background, &Return{Message: testID(0x100 + i), ID: o.ID, Person: patient, Release: release, Reason: "0003", By: pharmacy}, none)
 		if err == nil {
-			release = string(uuid(0x101 + i))
+			release = string(testID(0x101 + i))
 			_, err = s.service().Release(background, &Release{ID: o.ID, By: pharmacy, Response: release}, none)
 		}
 	}
@@ -558,7 +558,7 @@ func TestSizes(t *testing.T) {
 	o := acute(1, s.now)
 	r := s.give(o)
 	must2(t)(s.service().Notify(background, s.notice(o, r, Dispensed, ItemDispensed, ItemDispensed), none))
-	must2(t)(s.service().Claim(background, &Claim{Message: uuid(5), ID: o.ID, Person: patient}, none))
+	must2(t)(s.service().Claim(background, &Claim{Message: testID(5), ID: o.ID, Person: patient}, none))
 	body, _ := encode(s.held(o.ID).code)
 	t.Logf("an acute prescription of two items, claimed: %d bytes", len(body))
 	if len(body) > 1200 {

@@ -48,7 +48,7 @@ func TestOverlappingDownloadsAgree(t *testing.T) {
 	for seed := range uint64(600) {
 		s := newFakeShards(t)
 		s.random = rand.New(rand.NewPCG(seed, 0))
-		c := &Release{By: pharmacy, Response: string(uuid(0x6000))}
+		c := &Release{By: pharmacy, Response: string(testID(0x6000))}
 		var responses [][]Result
 		var attempts []func() (struct{}, bool)
 		for range 3 {

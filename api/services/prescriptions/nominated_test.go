@@ -20,7 +20,7 @@ func TestNominatedReleaseWithManyInOneSecond(t *testing.T) {
 		written := s.now.Add(time.Duration(min(i-older, 0)) * time.Hour)
 		must2(t)(s.service().Order(background, acute(i+1, written), none))
 	}
-	results, err := s.service().ReleaseNominated(background, &Release{By: pharmacy, Response: string(uuid(0x6000))})
+	results, err := s.service().ReleaseNominated(background, &Release{By: pharmacy, Response: string(testID(0x6000))})
 	if err != nil || len(results) != MaxNominated || s.searches > 2 {
 		t.Fatalf("%d results after %d searches: %v", len(results), s.searches, err)
 	}
@@ -47,7 +47,7 @@ func TestOvertakenNominatedReleaseTakesLaterPrescriptions(t *testing.T) {
 		must2(t)(s.service().Order(background, acute(i+1, s.now.Add(-time.Duration(i)*time.Minute)), none))
 	}
 	rules := Service{Shards: overtakenShards{s}}
-	results, err := rules.ReleaseNominated(background, &Release{By: pharmacy, Response: string(uuid(0x6000))})
+	results, err := rules.ReleaseNominated(background, &Release{By: pharmacy, Response: string(testID(0x6000))})
 	if err != nil || len(results) != MaxNominated {
 		t.Errorf("%d results: %v", len(results), err)
 	}
@@ -71,11 +71,11 @@ func TestNominatedReleaseWithoutOneShard(t *testing.T) {
 	s := newFakeShards(t)
 	must2(t)(s.service().Order(background, acute(1, s.now), none))
 	rules := Service{Shards: partialShards{s}}
-	results, err := rules.ReleaseNominated(background, &Release{By: pharmacy, Response: string(uuid(0x6000))})
+	results, err := rules.ReleaseNominated(background, &Release{By: pharmacy, Response: string(testID(0x6000))})
 	if err != nil || len(results) != 1 {
 		t.Errorf("%d results: %v", len(results), err)
 	}
-	if _, err := rules.ReleaseNominated(background, &Release{By: pharmacy, Response: string(uuid(0x6001))}); !errors.Is(err, errNoLeader) {
+	if _, err := rules.ReleaseNominated(background, &Release{By: pharmacy, Response: string(testID(0x6001))}); !errors.Is(err, errNoLeader) {
 		t.Errorf("the missing shard may have more, but the error is %v", err)
 	}
 }
@@ -86,11 +86,11 @@ func TestNominatedReleaseThatLosesEveryRoundCanBeRetried(t *testing.T) {
 	for i := range (planRounds + 2) * MaxNominated {
 		must2(t)(s.service().Order(background, acute(i+1, s.now.Add(-time.Duration(i)*time.Minute)), none))
 	}
-	c := &Release{By: pharmacy, Response: string(uuid(0x6000))}
+	c := &Release{By: pharmacy, Response: string(testID(0x6000))}
 	s.after = func(subject record.Subject) (err error) {
 		if subject == planKey(c.Response).Subject {
 			s.serial++
-			_, err = s.service().ReleaseNominated(background, &Release{By: pharmacy, Response: string(uuid(0x7000 + s.serial))})
+			_, err = s.service().ReleaseNominated(background, &Release{By: pharmacy, Response: string(testID(0x7000 + s.serial))})
 		}
 		return err
 	}
@@ -111,7 +111,7 @@ func TestNominatedReleaseIsNeverEarly(t *testing.T) {
 	s := newFakeShards(t)
 	o := repeats(1, 3, s.now)
 	must2(t)(s.service().Notify(background, s.notice(o, s.give(o), Dispensed, ItemDispensed, ItemDispensed), none))
-	c := &Release{By: pharmacy, Response: string(uuid(0x6000))}
+	c := &Release{By: pharmacy, Response: string(testID(0x6000))}
 	results, err := s.service().releasePlanned(background, c, []Candidate{{Person: patient, ID: o.ID}})
 	if err != nil || len(results) > 0 {
 		t.Errorf("%d results: %v", len(results), err)

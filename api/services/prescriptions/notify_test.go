@@ -1,8 +1,6 @@
 package prescriptions
 
-import (
-	"testing"
-)
+import "testing"
 
 // The release ID must match only if the notification names no pharmacy.
 func TestWhichReleaseANotificationFollows(t *testing.T) {
@@ -27,7 +25,7 @@ func TestWhichReleaseANotificationFollows(t *testing.T) {
 			o := acute(1, s.now)
 			must2(t)(s.service().Order(background, o, none))
 			releases := map[string]string{"": "", ownID: ownID, "ended": s.release(o.ID, corner)}
-			must2(t)(s.service().Return(background, &Return{Message: uuid(2), ID: o.ID, Person: patient, Release: ownID, Reason: "0002", By: corner}, none))
+			must2(t)(s.service().Return(background, &Return{Message: testID(2), ID: o.ID, Person: patient, Release: ownID, Reason: "0002", By: corner}, none))
 			releases["release"] = s.release(o.ID, pharmacy)
 			n := s.notice(o, releases[c.release], Dispensed, ItemDispensed, ItemDispensed)
 			n.By = c.by
@@ -67,7 +65,7 @@ func TestOwedThenHandedOverThenCorrected(t *testing.T) {
 		n     *Notification
 		state string
 	}{{third, "*0003(0001 0004)"}, {first, "*0002(0008 0008)"}} {
-		must2(t)(s.service().Withdraw(background, &Withdraw{Message: uuid(10 + i), ID: o.ID, Person: patient, Notification: c.n.Message, Reason: "MU", By: doctor}, none))
+		must2(t)(s.service().Withdraw(background, &Withdraw{Message: testID(10 + i), ID: o.ID, Person: patient, Notification: c.n.Message, Reason: "MU", By: doctor}, none))
 		s.want(o.ID, c.state)
 	}
 }
@@ -87,11 +85,11 @@ func TestIssueWithoutItsNumber(t *testing.T) {
 	amended.Replaces = first.Message
 	must2(t)(s.service().Notify(background, amended, none))
 	s.want(o.ID, "0006(0001 0002) *0002(0008 0008) 9000(0007 0007)")
-	must2(t)(s.service().Withdraw(background, &Withdraw{Message: uuid(3), ID: o.ID, Person: patient, Notification: amended.Message, Reason: "MU"}, none))
+	must2(t)(s.service().Withdraw(background, &Withdraw{Message: testID(3), ID: o.ID, Person: patient, Notification: amended.Message, Reason: "MU"}, none))
 	s.want(o.ID, "0002(0008 0008) *0002(0008 0008) 9000(0007 0007)")
 	must2(t)(s.service().Notify(background, s.notice(o, ownID, Active, ItemPartial, ItemDispensed), none))
 	s.want(o.ID, "0003(0003 0001) *0002(0008 0008) 9000(0007 0007)")
-	must2(t)(s.service().Return(background, &Return{Message: uuid(4), ID: o.ID, Person: patient, Release: ownID, Reason: "0003", By: corner}, none))
+	must2(t)(s.service().Return(background, &Return{Message: testID(4), ID: o.ID, Person: patient, Release: ownID, Reason: "0003", By: corner}, none))
 	s.want(o.ID, "0003(0003 0001) *0001(0007 0007) 9000(0007 0007)")
 }
 
@@ -108,7 +106,7 @@ func TestWithdrawalCountsEitherWay(t *testing.T) {
 			must2(t)(s.service().Notify(background, last, none))
 			s.pass(28 * day)
 		}
-		_, err := s.service().Withdraw(background, &Withdraw{Message: uuid(3), ID: o.ID, Person: patient, Notification: last.Message, Reason: "MU", Issue: issue}, none)
+		_, err := s.service().Withdraw(background, &Withdraw{Message: testID(3), ID: o.ID, Person: patient, Notification: last.Message, Reason: "MU", Issue: issue}, none)
 		if want == nil {
 			must(t, 0, err)
 			continue

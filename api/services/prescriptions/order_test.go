@@ -23,7 +23,9 @@ var (
 const patient = record.Subject("9999999468")
 
 // uuid returns the nth message ID.
-func uuid(n int) MessageID { return MessageID(fmt.Sprintf("0000%04X-0000-4000-8000-00000000ABCD", n)) }
+func testID(n int) MessageID {
+	return MessageID(fmt.Sprintf("0000%04X-0000-4000-8000-00000000ABCD", n))
+}
 
 func itemID(n int) string { return fmt.Sprintf("0000000%d-AAAA-4AAA-8AAA-00000000ABCD", n) }
 
@@ -35,7 +37,7 @@ func newID(n int) ID {
 // acute is an order of two items, nominated to the pharmacy.
 func acute(n int, now time.Time) *Order {
 	return &Order{
-		Message: uuid(n), ID: newID(n), LongID: "1a61de45-2460-4075-b4bd-e85b42a67cd2", Person: patient, Course: Acute, Type: "0101",
+		Message: testID(n), ID: newID(n), LongID: "1a61de45-2460-4075-b4bd-e85b42a67cd2", Person: patient, Course: Acute, Type: "0101",
 		Items:  []OrderItem{{ID: itemID(1), Medication: "Amoxicillin 250mg capsules"}, {ID: itemID(2), Medication: "Co-codamol"}},
 		Issues: 1, Written: now, SupplyDays: 28, Nominated: "VNE51", SiteType: "P1", By: doctor, Body: []byte(`{"order":1}`),
 	}
@@ -118,7 +120,7 @@ func (s *fakeShards) give(o *Order) string {
 func (s *fakeShards) release(id ID, by Actor) string {
 	s.t.Helper()
 	s.serial++
-	response := string(uuid(0x8000 + s.serial))
+	response := string(testID(0x8000 + s.serial))
 	must2(s.t)(s.service().Release(context.Background(), &Release{ID: id, By: by, Response: response, Owner: []byte(`{"o":1}`)}, record.RequestID{}))
 	return response
 }
@@ -134,7 +136,7 @@ func must2(t rapid.TB) func(Result, error) Result {
 func (s *fakeShards) notice(o *Order, release string, to Status, items ...ItemStatus) *Notification {
 	s.serial++
 	n := &Notification{
-		Message: uuid(0x9000 + s.serial), ID: o.ID, Person: o.Person, Release: release, Status: to, HandedOver: s.now, By: pharmacy, Body: []byte(`{"n":1}`),
+		Message: testID(0x9000 + s.serial), ID: o.ID, Person: o.Person, Release: release, Status: to, HandedOver: s.now, By: pharmacy, Body: []byte(`{"n":1}`),
 	}
 	for k, status := range items {
 		n.Items = append(n.Items, NotifiedItem{ID: o.Items[k].ID, Status: status})
@@ -144,7 +146,7 @@ func (s *fakeShards) notice(o *Order, release string, to Status, items ...ItemSt
 
 func (s *fakeShards) cancels(o *Order, item int, by Actor) *Cancel {
 	s.serial++
-	return &Cancel{Message: uuid(0xA000 + s.serial), ID: o.ID, Person: o.Person, Item: o.Items[item].ID, Reason: "0001", By: by, Body: []byte(`{}`)}
+	return &Cancel{Message: testID(0xA000 + s.serial), ID: o.ID, Person: o.Person, Item: o.Items[item].ID, Reason: "0001", By: by, Body: []byte(`{}`)}
 }
 
 var background = context.Background()
@@ -165,7 +167,7 @@ func TestOrder(t *testing.T) {
 		t.Error("the same message has an effect twice")
 	}
 	other := acute(1, s.now)
-	other.Message = uuid(77)
+	other.Message = testID(77)
 	_, err := s.service().Order(background, other, none)
 	refused(t, err, Duplicate)
 	other.Person = "9999999387"

@@ -22,7 +22,7 @@ func TestItemStatusesAt(t *testing.T) {
 	first := s.notice(o, release, Dispensed, ItemDispensed, ItemNotDispensed)
 	must2(t)(s.service().Notify(background, first, none))
 	observeFor(day)
-	withdrawal := &Withdraw{Message: uuid(3), ID: o.ID, Person: patient, Notification: first.Message, Issue: 1}
+	withdrawal := &Withdraw{Message: testID(3), ID: o.ID, Person: patient, Notification: first.Message, Issue: 1}
 	must2(t)(s.service().Withdraw(background, withdrawal, none))
 	observeFor(day)
 	must2(t)(s.service().Notify(background, s.notice(o, release, Dispensed, ItemDispensed, ItemDispensed), none))

@@ -25,7 +25,7 @@ func newProgressRig(t *testing.T) *progressRig {
 func (r *progressRig) send(by Actor, status string, after time.Duration) {
 	r.t.Helper()
 	r.sent++
-	must2(r.t)(r.service().Update(background, &Update{Task: string(uuid(r.sent)), ID: r.order.ID, Person: patient,
+	must2(r.t)(r.service().Update(background, &Update{Task: string(testID(r.sent)), ID: r.order.ID, Person: patient,
 		Item: itemID(1), Status: status, Terminal: status == "Collected", At: r.now.Add(after), By: by}, none))
 }
 
@@ -60,7 +60,7 @@ func TestOnlyTheHoldersUpdatesTakeEffect(t *testing.T) {
 		r.send(secondPharmacy, "Ready to Dispatch", time.Duration(i)*time.Hour)
 	}
 	r.shows("Ready to Collect")
-	must2(t)(r.service().Return(background, &Return{Message: uuid(0x70), ID: r.order.ID, Person: patient}, none))
+	must2(t)(r.service().Return(background, &Return{Message: testID(0x70), ID: r.order.ID, Person: patient}, none))
 	r.shows("")
 	r.release(r.order.ID, Actor{Organisation: "FX748"})
 	r.shows("")

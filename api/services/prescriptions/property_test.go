@@ -136,7 +136,7 @@ func (w *world) steps() map[string]func(*rapid.T) {
 
 func (w *world) message() MessageID {
 	w.serial++
-	return uuid(0x4000 + w.serial)
+	return testID(0x4000 + w.serial)
 }
 
 func (w *world) issue() int { return rapid.IntRange(0, 3).Draw(w.t, "issue") }
@@ -144,7 +144,7 @@ func (w *world) issue() int { return rapid.IntRange(0, 3).Draw(w.t, "issue") }
 func (w *world) releases() {
 	o := w.order()
 	w.serial++
-	c := &Release{ID: o.ID, By: rapid.SampledFrom([]Actor{pharmacy, corner}).Draw(w.t, "by"), Response: string(uuid(0x8000 + w.serial))}
+	c := &Release{ID: o.ID, By: rapid.SampledFrom([]Actor{pharmacy, corner}).Draw(w.t, "by"), Response: string(testID(0x8000 + w.serial))}
 	if w.send("release", func() (Result, error) { return w.service().Release(background, c, none) }) {
 		w.release[o.ID] = append(w.release[o.ID], c.Response)
 	}
@@ -281,7 +281,7 @@ func TestWithdrawalsUndoNotifications(t *testing.T) {
 		}
 		for i := len(messages) - 1; i >= 0; i-- {
 			must2(s.t)(s.service().Withdraw(background, &Withdraw{
-				Message: uuid(0x100 + i), ID: o.ID, Person: patient, Notification: messages[i], Reason: "MU",
+				Message: testID(0x100 + i), ID: o.ID, Person: patient, Notification: messages[i], Reason: "MU",
 			}, none))
 			s.want(o.ID, states[i])
 		}
@@ -302,7 +302,7 @@ func TestNominatedReleaseGivesEachToOne(t *testing.T) {
 			if till > total {
 				t.Fatal("some are never given")
 			}
-			c := &Release{By: pharmacy, Response: string(uuid(0x100 + till))}
+			c := &Release{By: pharmacy, Response: string(testID(0x100 + till))}
 			for _, result := range releaseUntilAnswered(t, s, c) {
 				id := result.Prescription.ID
 				if given[id] != "" && given[id] != c.Response {
@@ -351,7 +351,7 @@ func TestNominatedReleaseIsSequentialPerPatient(t *testing.T) {
 	for i := range MaxNominated {
 		must2(t)(s.service().Order(background, acute(i+1, s.now), none))
 	}
-	results, err := s.service().ReleaseNominated(background, &Release{By: pharmacy, Response: string(uuid(0x100))})
+	results, err := s.service().ReleaseNominated(background, &Release{By: pharmacy, Response: string(testID(0x100))})
 	if err != nil || len(results) != MaxNominated || s.together != 1 {
 		t.Errorf("%d given, %d at once, %v", len(results), s.together, err)
 	}
@@ -370,7 +370,7 @@ func TestNominatedReleaseGivesWhatItCan(t *testing.T) {
 	}
 	release := func(response, want int) {
 		t.Helper()
-		results, err := s.service().ReleaseNominated(background, &Release{By: pharmacy, Response: string(uuid(response))})
+		results, err := s.service().ReleaseNominated(background, &Release{By: pharmacy, Response: string(testID(response))})
 		if len(results) != want || (err != nil) != (want == 0) {
 			t.Errorf("%d given, want %d: %v", len(results), want, err)
 		}
@@ -409,7 +409,7 @@ func TestNominatedReleaseGivesTheOldestFirst(t *testing.T) {
 		must2(t)(s.service().Order(background, acute(i+1, s.now.Add(-time.Duration(i)*time.Minute)), none))
 	}
 	for batch := range 3 {
-		results, err := s.service().ReleaseNominated(background, &Release{By: pharmacy, Response: string(uuid(0x6000 + batch))})
+		results, err := s.service().ReleaseNominated(background, &Release{By: pharmacy, Response: string(testID(0x6000 + batch))})
 		if err != nil || len(results) != MaxNominated {
 			t.Fatalf("%d, %v", len(results), err)
 		}

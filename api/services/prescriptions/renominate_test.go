@@ -85,7 +85,7 @@ func TestReturnsAroundALateChangeOfNomination(t *testing.T) {
 		want string
 	}{{pharmacy, corner.Organisation}, {pharmacy, corner.Organisation}, {corner, ""}} {
 		s.pass(time.Minute)
-		back := &Return{Message: uuid(100 + i), ID: o.ID, Person: patient, Release: s.release(o.ID, c.by)}
+		back := &Return{Message: testID(100 + i), ID: o.ID, Person: patient, Release: s.release(o.ID, c.by)}
 		must2(t)(s.service().Return(background, back, none))
 		s.renominate(change)
 		if got := s.held(o.ID).Nominated; got != c.want {

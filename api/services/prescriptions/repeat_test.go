@@ -21,16 +21,16 @@ func TestRepeats(t *testing.T) {
 	s.want(o.ID, "0006(0001 0001) *0001(0007 0007) 9000(0007 0007)")
 
 	// Withdrawing the first issue before the second is released restores the earlier state.
-	w := &Withdraw{Message: uuid(3), ID: o.ID, Person: patient, Notification: n.Message, Issue: 1}
+	w := &Withdraw{Message: testID(3), ID: o.ID, Person: patient, Notification: n.Message, Issue: 1}
 	must2(t)(s.service().Withdraw(background, w, none))
 	s.want(o.ID, "*0002(0008 0008) 9000(0007 0007) 9000(0007 0007)")
 	must2(t)(s.service().Notify(background, s.notice(o, r, Dispensed, ItemDispensed, ItemDispensed), none))
 	s.want(o.ID, "0006(0001 0001) *0001(0007 0007) 9000(0007 0007)") // its download date has passed
 
 	second := s.release(o.ID, corner)
-	_, err = s.service().Claim(background, &Claim{Message: uuid(4), ID: o.ID, Person: patient, Issue: 2}, none)
+	_, err = s.service().Claim(background, &Claim{Message: testID(4), ID: o.ID, Person: patient, Issue: 2}, none)
 	refused(t, err, NotClaimable)
-	must2(t)(s.service().Claim(background, &Claim{Message: uuid(5), ID: o.ID, Person: patient, Issue: 1}, none))
+	must2(t)(s.service().Claim(background, &Claim{Message: testID(5), ID: o.ID, Person: patient, Issue: 1}, none))
 	n = s.notice(o, second, NotDispensed, ItemNotDispensed, ItemNotDispensed)
 	n.By = corner
 	must2(t)(s.service().Notify(background, n, none))
@@ -49,16 +49,16 @@ func TestIssuesProceedIndependently(t *testing.T) {
 	must2(t)(s.service().Notify(background, n, none))
 	s.pass(22 * day)
 	s.release(o.ID, corner)
-	must2(t)(s.service().Withdraw(background, &Withdraw{Message: uuid(3), ID: o.ID, Person: patient, Notification: n.Message}, none))
+	must2(t)(s.service().Withdraw(background, &Withdraw{Message: testID(3), ID: o.ID, Person: patient, Notification: n.Message}, none))
 	s.want(o.ID, "0002(0008 0008) *0002(0008 0008) 9000(0007 0007)")
-	must2(t)(s.service().Return(background, &Return{Message: uuid(4), ID: o.ID, Person: patient, Release: r, Issue: 1}, none))
+	must2(t)(s.service().Return(background, &Return{Message: testID(4), ID: o.ID, Person: patient, Release: r, Issue: 1}, none))
 	s.want(o.ID, "0001(0007 0007) *0002(0008 0008) 9000(0007 0007)")
 
 	// The first may be released though it is not the current one, and so it may be cancelled.
 	r = s.release(o.ID, pharmacy)
 	s.want(o.ID, "0002(0008 0008) *0002(0008 0008) 9000(0007 0007)")
 	must2(t)(s.service().Cancel(background, s.cancels(o, 0, doctor), none))
-	must2(t)(s.service().Return(background, &Return{Message: uuid(5), ID: o.ID, Person: patient, Release: r}, none))
+	must2(t)(s.service().Return(background, &Return{Message: testID(5), ID: o.ID, Person: patient, Release: r}, none))
 	s.want(o.ID, "0001(0005 0007) *0002(0008 0008) 9000(0005 0007)")
 	must2(t)(s.service().Cancel(background, s.cancels(o, 1, doctor), none))
 	s.want(o.ID, "0005(0005 0005) *0002(0008 0008) 0005(0005 0005)")
@@ -73,13 +73,13 @@ func TestNoSuchIssue(t *testing.T) {
 	n.Issue = 4
 	_, err := s.service().Notify(background, n, none)
 	refused(t, err, RepeatsDiffer)
-	_, err = s.service().Return(background, &Return{Message: uuid(3), ID: o.ID, Person: patient, Release: r, Issue: 4}, none)
+	_, err = s.service().Return(background, &Return{Message: testID(3), ID: o.ID, Person: patient, Release: r, Issue: 4}, none)
 	refused(t, err, RepeatsDiffer)
 	n.Issue = 1
 	must2(t)(s.service().Notify(background, n, none))
-	_, err = s.service().Withdraw(background, &Withdraw{Message: uuid(4), ID: o.ID, Person: patient, Notification: n.Message, Issue: 4}, none)
+	_, err = s.service().Withdraw(background, &Withdraw{Message: testID(4), ID: o.ID, Person: patient, Notification: n.Message, Issue: 4}, none)
 	refused(t, err, RepeatsDiffer)
-	_, err = s.service().Claim(background, &Claim{Message: uuid(5), ID: o.ID, Person: patient, Issue: 4}, none)
+	_, err = s.service().Claim(background, &Claim{Message: testID(5), ID: o.ID, Person: patient, Issue: 4}, none)
 	refused(t, err, RepeatsDiffer)
 	s.want(o.ID, "0006(0001 0001) *0000(0007 0007) 9000(0007 0007)")
 }
@@ -116,7 +116,7 @@ func TestIssuesThatAreOutExpireTogether(t *testing.T) {
 	must2(t)(s.service().Notify(background, second, none))
 	s.pass(28 * day)
 	s.release(o.ID, pharmacy)
-	must2(t)(s.service().Withdraw(background, &Withdraw{Message: uuid(3), ID: o.ID, Person: patient, Notification: second.Message}, none))
+	must2(t)(s.service().Withdraw(background, &Withdraw{Message: testID(3), ID: o.ID, Person: patient, Notification: second.Message}, none))
 	s.want(o.ID, "0006(0001 0001) 0002(0008 0008) *0002(0008 0008) 9000(0007 0007) 9000(0007 0007)")
 	s.pass(320 * day)
 	s.want(o.ID, "0009(0001 0001) 0004(0006 0006) 0004(0006 0006) 0004(0006 0006) *0004(0006 0006)")

@@ -15,14 +15,14 @@ func TestReplayedReleaseIsUnchanged(t *testing.T) {
 	s := newFakeShards(t)
 	o := acute(1, s.now)
 	must2(t)(s.service().Order(background, o, none))
-	c := &Release{ID: o.ID, By: pharmacy, Response: string(uuid(0x8001))}
+	c := &Release{ID: o.ID, By: pharmacy, Response: string(testID(0x8001))}
 	request := record.RequestID{1}
 	first := must2(t)(s.service().Release(background, c, request))
 	if !first.At.Equal(s.now) || !slices.Equal(first.Items, []ItemStatus{ItemWithDispenser, ItemWithDispenser}) {
 		t.Fatalf("at %v, items %v", first.At, first.Items)
 	}
 	s.pass(time.Hour)
-	must2(t)(s.service().Return(background, &Return{Message: uuid(2), ID: o.ID, Person: patient, Release: c.Response, Reason: "0003", By: pharmacy}, none))
+	must2(t)(s.service().Return(background, &Return{Message: testID(2), ID: o.ID, Person: patient, Release: c.Response, Reason: "0003", By: pharmacy}, none))
 	_, err := s.service().Release(background, c, none)
 	refused(t, err, ReleaseEnded)
 	again := must2(t)(s.service().Release(background, c, request))
@@ -36,7 +36,7 @@ func TestReplayedReleaseIsUnchanged(t *testing.T) {
 func TestAnotherMessageUnderOneID(t *testing.T) {
 	s := newFakeShards(t)
 	o := repeats(1, 3, s.now)
-	back := &Return{Message: uuid(2), ID: o.ID, Person: patient, Release: s.give(o), Reason: "0003", By: pharmacy}
+	back := &Return{Message: testID(2), ID: o.ID, Person: patient, Release: s.give(o), Reason: "0003", By: pharmacy}
 	must2(t)(s.service().Return(background, back, none))
 	second := *back
 	second.Release = s.release(o.ID, pharmacy)
@@ -66,14 +66,14 @@ func TestReplayedCancellationNamesWhoHadIt(t *testing.T) {
 		t.Fatalf("first: %+v", first)
 	}
 	s.pass(time.Hour)
-	must2(t)(s.service().Return(background, &Return{Message: uuid(2), ID: o.ID, Person: patient, Release: response, Reason: "0003"}, none))
+	must2(t)(s.service().Return(background, &Return{Message: testID(2), ID: o.ID, Person: patient, Release: response, Reason: "0003"}, none))
 	for _, what := range []string{"returned", "with another"} {
 		again := must2(t)(s.service().Cancel(background, c, none))
 		if !again.Replayed || !again.At.Equal(first.At) || again.Holder.Actor != first.Holder.Actor || string(again.Holder.Owner) != `{"o":1}` {
 			t.Errorf("%s: %+v, first %+v", what, again.Holder, first.Holder)
 		}
 		if what == "returned" {
-			must2(t)(s.service().Release(background, &Release{ID: o.ID, By: corner, Response: string(uuid(0x8F00)), Owner: []byte(`{"o":2}`)}, none))
+			must2(t)(s.service().Release(background, &Release{ID: o.ID, By: corner, Response: string(testID(0x8F00)), Owner: []byte(`{"o":2}`)}, none))
 		}
 	}
 }
@@ -99,7 +99,7 @@ func TestOnlyTheHolderDispenses(t *testing.T) {
 	n := s.notice(o, "", Dispensed, ItemDispensed, ItemDispensed)
 	n.By.Organisation = "vne51" // ODS codes ignore case
 	must2(t)(s.service().Notify(background, n, none))
-	_, err := s.service().Claim(background, &Claim{Message: uuid(2), ID: o.ID, Person: patient, By: corner}, none)
+	_, err := s.service().Claim(background, &Claim{Message: testID(2), ID: o.ID, Person: patient, By: corner}, none)
 	anothers("claim", err)
 	s.want(o.ID, "*0006(0001 0001)")
 }
@@ -111,7 +111,7 @@ func TestUpdateRepeated(t *testing.T) {
 	o := acute(1, s.now)
 	s.give(o)
 	for i, id := range []ID{o.ID, newID(7)} {
-		u := &Update{Task: string(uuid(5)), ID: id, Person: patient, Item: itemID(1), Status: "Ready to Collect", At: s.now, By: pharmacy}
+		u := &Update{Task: string(testID(5)), ID: id, Person: patient, Item: itemID(1), Status: "Ready to Collect", At: s.now, By: pharmacy}
 		request := record.RequestID{byte(i + 1)}
 		must2(t)(s.service().Update(background, u, request))
 		writes := s.writes

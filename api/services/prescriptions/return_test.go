@@ -1,8 +1,6 @@
 package prescriptions
 
-import (
-	"testing"
-)
+import "testing"
 
 // ownID is a release ID that a pharmacy's system has generated.
 const ownID = "b8874458-9b24-4ef3-bd0a-43f8ef4c8966"
@@ -31,9 +29,9 @@ func TestReturnSenders(t *testing.T) {
 			o := acute(1, s.now)
 			must2(t)(s.service().Order(background, o, none))
 			releases := map[string]string{ownID: ownID, "first": s.release(o.ID, corner)}
-			must2(t)(s.service().Return(background, &Return{Message: uuid(2), ID: o.ID, Person: patient, Release: ownID, Reason: "0002", By: corner}, none))
+			must2(t)(s.service().Return(background, &Return{Message: testID(2), ID: o.ID, Person: patient, Release: ownID, Reason: "0002", By: corner}, none))
 			releases["second"] = s.release(o.ID, pharmacy)
-			back := &Return{Message: uuid(3), ID: o.ID, Person: patient, Release: releases[c.release], Reason: "0003", By: c.by}
+			back := &Return{Message: testID(3), ID: o.ID, Person: patient, Release: releases[c.release], Reason: "0003", By: c.by}
 			_, err := s.service().Return(background, back, none)
 			if c.want != nil {
 				refused(t, err, c.want.(Refusal))
@@ -57,7 +55,7 @@ func TestReturnOfWhatThePrescriberHad(t *testing.T) {
 	must2(t)(s.service().Order(background, o, none))
 	for i, by := range []Actor{doctor, pharmacy} {
 		s.release(o.ID, by)
-		must2(t)(s.service().Return(background, &Return{Message: uuid(2 + i), ID: o.ID, Person: patient, Release: ownID, Reason: "0003", By: doctor}, none))
+		must2(t)(s.service().Return(background, &Return{Message: testID(2 + i), ID: o.ID, Person: patient, Release: ownID, Reason: "0003", By: doctor}, none))
 	}
 	s.want(o.ID, "*0001(0007 0007)")
 }
@@ -79,12 +77,12 @@ func TestReturnAfterDispensing(t *testing.T) {
 		n := s.notice(o, ownID, c.to, c.items...)
 		must2(t)(s.service().Notify(background, n, none))
 		for _, id := range []string{release, ownID} {
-			_, err := s.service().Return(background, &Return{Message: uuid(2), ID: o.ID, Person: patient, Release: id, Reason: "0003", By: pharmacy}, none)
+			_, err := s.service().Return(background, &Return{Message: testID(2), ID: o.ID, Person: patient, Release: id, Reason: "0003", By: pharmacy}, none)
 			refused(t, err, InvalidTransition)
 		}
 		s.want(o.ID, c.state)
-		must2(t)(s.service().Withdraw(background, &Withdraw{Message: uuid(3), ID: o.ID, Person: patient, Notification: n.Message, Reason: "MU", By: doctor}, none))
-		must2(t)(s.service().Return(background, &Return{Message: uuid(2), ID: o.ID, Person: patient, Release: ownID, Reason: "0003", By: pharmacy}, none))
+		must2(t)(s.service().Withdraw(background, &Withdraw{Message: testID(3), ID: o.ID, Person: patient, Notification: n.Message, Reason: "MU", By: doctor}, none))
+		must2(t)(s.service().Return(background, &Return{Message: testID(2), ID: o.ID, Person: patient, Release: ownID, Reason: "0003", By: pharmacy}, none))
 		s.want(o.ID, "*0001(0007 0007)")
 	}
 }

@@ -29,7 +29,7 @@ func TestHeldIssueOutlivesTheValidityPeriod(t *testing.T) {
 		s.pass(30 * day)
 		s.want(o.ID, "*0002(0008 0008) 9000(0007 0007) 9000(0007 0007)")
 		if returned {
-			must2(t)(s.service().Return(background, &Return{Message: uuid(2), ID: o.ID, Person: patient}, none))
+			must2(t)(s.service().Return(background, &Return{Message: testID(2), ID: o.ID, Person: patient}, none))
 			s.want(o.ID, "0004(0006 0006) 0004(0006 0006) *0004(0006 0006)")
 		} else {
 			must2(t)(s.service().Notify(background, s.notice(o, release, Dispensed, ItemDispensed, ItemDispensed), none))

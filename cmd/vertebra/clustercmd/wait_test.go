@@ -119,7 +119,7 @@ func TestWaitLastsWhileThereIsProgress(t *testing.T) {
 			if time.Since(began) != want.lasts || err == nil || !strings.HasPrefix(err.Error(), want.err) {
 				t.Errorf("after %v: %v", time.Since(began), err)
 			}
-			if !strings.HasPrefix(printed.String(), "copying\n  2 replicas to copy (3G), 0% done, about 1m30s left\n") {
+			if !strings.HasPrefix(printed.String(), "copying\n  2 replicas to copy (3.0 GiB), 0% done, about 1m30s left\n") {
 				t.Errorf("it printed %.100q", printed.String())
 			}
 		})

@@ -2,10 +2,11 @@ package message
 
 import (
 	"crypto/sha256"
-	"encoding/hex"
 	"slices"
 	"strconv"
 	"time"
+
+	"github.com/google/uuid"
 
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/calendar"
@@ -115,12 +116,11 @@ func NameUUID(of ...string) string {
 	sum := sha256.Sum256(named)
 	b := sum[:16]
 	b[6], b[8] = b[6]&0x0f|0x50, b[8]&0x3f|0x80
-	x := hex.EncodeToString(b)
-	return x[:8] + "-" + x[8:12] + "-" + x[12:16] + "-" + x[16:20] + "-" + x[20:]
+	return uuid.UUID(b).String()
 }
 
-func entry(uuid string, resource *fhir.Value) *fhir.Value {
-	return fhir.Object("fullUrl", nonEmpty("urn:uuid:"+uuid), "resource", resource)
+func entry(id string, resource *fhir.Value) *fhir.Value {
+	return fhir.Object("fullUrl", nonEmpty("urn:uuid:"+id), "resource", resource)
 }
 
 func matched(id string, resource *fhir.Value) fhir.Entry {
