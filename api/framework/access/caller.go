@@ -40,7 +40,8 @@ type Caller struct {
 	Scopes       []string `json:"scopes,omitempty"`
 	// Mailboxes lists the mailboxes that the scopes open. See [Caller.HasMailbox].
 	Mailboxes []string `json:"mailboxes,omitempty"`
-	// Revocable is set if Mailboxes comes from the application's registration, and not from a gateway or a persona.
+	// Revocable is set if the rights come from the application's registration, and not from a gateway or a persona. They
+	// then last only as long as it grants them; see [Caller.Within].
 	Revocable bool `json:"revocable,omitempty"`
 	// If set, Mailbox is the mailbox that this request addresses with a token. It is only for the audit entry.
 	Mailbox string `json:"-"`

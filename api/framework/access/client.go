@@ -90,7 +90,7 @@ func (a Client) Grant(now time.Time) Caller {
 	c := Caller{
 		Mode: Application, Application: a.APIKey, Organisation: a.Organisation, Attributes: a.Attributes,
 		Certificate: a.certificate, Expires: now.Add(TokenLife),
-		Mailboxes: a.Mailboxes, Revocable: len(a.Mailboxes) > 0,
+		Mailboxes: a.Mailboxes, Revocable: true,
 	}
 	if a.Privileged {
 		c.Mode, c.Privileged = PrivilegedApplication, true

@@ -112,6 +112,7 @@ func (s Session) Renew(app Client, r Refresh, now time.Time) (renewed Session, e
 // Token returns the caller for a new access token, which expires no later than the session.
 func (s Session) Token(now time.Time) Caller {
 	c := s.Caller.WithPermissions()
+	c.Revocable = true
 	if c.Expires = now.Add(TokenLife); c.Expires.After(s.Expires) {
 		c.Expires = s.Expires
 	}

@@ -80,7 +80,7 @@ func (r Registry) removeApplication(ctx context.Context, query url.Values, _ io.
 	} else if !errors.Is(err, service.ErrNoneOfThatName) {
 		return nil, err
 	}
-	err = r.drop(ctx, applicationKey(apiKey))
+	err = r.drop(ctx, ApplicationKey(apiKey))
 	if permitted && errors.Is(err, service.ErrNoneOfThatName) { // an application behind a gateway has permissions alone
 		err = nil
 	}

@@ -56,7 +56,7 @@ func (r Registry) Operate() []service.AdminCall {
 	}
 	calls := []service.AdminCall{
 		{Pattern: "POST /admin/v1/applications", Handle: r.changeApplication},
-		{Pattern: "GET /admin/v1/applications", Handle: getHandler[access.Client](r, "apiKey", applicationKey)},
+		{Pattern: "GET /admin/v1/applications", Handle: getHandler[access.Client](r, "apiKey", ApplicationKey)},
 		{Pattern: "DELETE /admin/v1/applications", Handle: r.removeApplication},
 		{Pattern: "GET /admin/v1/registrations", Handle: r.list},
 	}
@@ -128,7 +128,7 @@ func (r Registry) changeApplication(ctx context.Context, _ url.Values, body io.R
 		return nil, toOperatorError(access.Client{APIKey: change.APIKey}.Check())
 	}
 	var client access.Client
-	key := applicationKey(change.APIKey)
+	key := ApplicationKey(change.APIKey)
 	table := txn.Table[access.Client]{ID: key.Table, KeepHistory: true}
 	err := r.update(ctx, key, func(tx *txn.Tx) error {
 		old, version, err := table.Get(tx, key)

@@ -25,7 +25,8 @@ type Registry struct {
 // followAge is the maximum staleness of a registration read from the local replica of the control group.
 const followAge = time.Second
 
-func applicationKey(apiKey string) record.Key {
+// ApplicationKey names the record of a registered application.
+func ApplicationKey(apiKey string) record.Key {
 	return record.Key{Subject: record.Subject(record.ControlPrefix + "application/" + apiKey), Table: record.Applications}
 }
 
@@ -34,12 +35,12 @@ func (r Registry) Application(ctx context.Context, apiKey string) (access.Client
 	if len(apiKey) > access.MaxAPIKeyBytes {
 		return access.Client{}, false, nil
 	}
-	return backend.ReadStaleFirst[access.Client](ctx, r.Cluster, applicationKey(apiKey), followAge)
+	return backend.ReadStaleFirst[access.Client](ctx, r.Cluster, ApplicationKey(apiKey), followAge)
 }
 
 // ReadApplication reads an application with the given freshness.
 func (r Registry) ReadApplication(ctx context.Context, apiKey string, f cluster.Freshness) (client access.Client, found bool, err error) {
-	return read[access.Client](ctx, r.Cluster, applicationKey(apiKey), f)
+	return read[access.Client](ctx, r.Cluster, ApplicationKey(apiKey), f)
 }
 
 // PutApplication creates or replaces an application. Every node sees a new application immediately, and a change within
@@ -48,7 +49,7 @@ func (r Registry) PutApplication(ctx context.Context, client access.Client) erro
 	if err := client.Check(); err != nil {
 		return err
 	}
-	return r.put(ctx, applicationKey(client.APIKey), client.WithScopes(client.Scopes))
+	return r.put(ctx, ApplicationKey(client.APIKey), client.WithScopes(client.Scopes))
 }
 
 // IssuerKey names the record of a registered identity provider.

@@ -38,7 +38,7 @@ func (r Right) RegistrationKey(holder string) record.Key {
 	if r == OrganisationMessages {
 		return organisationKey(holder)
 	}
-	return applicationKey(holder)
+	return ApplicationKey(holder)
 }
 
 // grantedBy reports whether a stored registration, which may be empty, grants the right in any mode of access.

@@ -52,7 +52,8 @@ func putToken(tx *txn.Tx, id string, caller access.Caller) error {
 	return nil
 }
 
-// Token implements access.Tokens. It reports expired and revoked tokens as not found.
+// Token implements access.Tokens. It reports expired and revoked tokens as not found, and leaves out the rights that
+// the token's application has lost.
 //
 // A token's record never changes, so the local replica may supply it at any age, and only a miss needs a linearizable
 // read. What can be out of date is the list of revocations; see [ForStaleRead].
@@ -73,7 +74,10 @@ func (s Store) Token(ctx context.Context, id string) (access.Caller, bool, error
 	if revoked, err := s.revoked(ctx, caller, now); revoked || err != nil {
 		return access.Caller{}, false, err
 	}
-	return caller, true, nil
+	if !caller.Revocable {
+		return caller, true, nil
+	}
+	return s.withinRegistration(ctx, id, caller, now)
 }
 
 // readToken reads a token's record from the local replica, and confirms a miss.
@@ -93,11 +97,15 @@ func (s Store) readToken(ctx context.Context, id string) (caller access.Caller, 
 // maxCached bounds a Cache: about 10 MB.
 const maxCached = 20_000
 
-// Cache caches tokens, which are immutable, and the list of revocations. Misses are not cached, because that could
-// reject a new token. It is safe for concurrent use. The zero value is ready to use, and a nil *Cache caches nothing.
+// Cache caches tokens, which are immutable, the list of revocations, and the rights of applications. Misses are not
+// cached, because that could reject a new token. It is safe for concurrent use. The zero value is ready to use, and a
+// nil *Cache caches nothing.
 type Cache struct {
 	// current holds revocations from a replica that was known to be recent, and local those from a replica of any age.
 	current, local atomic.Pointer[cachedRevocations]
+
+	// registrations maps the API key of a registered application to its *cachedRegistration.
+	registrations sync.Map
 
 	mu sync.RWMutex
 	// Two generations approximate LRU: when younger is full, it replaces older.
