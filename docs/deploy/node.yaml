@@ -23,8 +23,8 @@ http: 0.0.0.0:8080
 grpc: 0.0.0.0:9090
 peer: 0.0.0.0:7080
 gossip: 0.0.0.0:7946
-# Without operators-ca.pem in certs this port has no authentication, so only this machine may
-# reach it.
+# Without operators-ca.pem in certs this port must be on loopback, and serves only root, the
+# node's user and the members of its group.
 admin: 127.0.0.1:7070
 
 # The initial number of shards: about two for each node and pair of cores.

@@ -111,7 +111,7 @@ func openStage(t *testing.T, cluster *fakeCluster) *clusterStage {
 
 func openAdmin(t *testing.T, log *slog.Logger) *node.AdminServer {
 	t.Helper()
-	admin, err := node.StartAdmin("127.0.0.1:0", nil, prometheus.NewRegistry(), func() error { return nil }, log)
+	admin, err := node.StartAdmin(node.Settings{Admin: "127.0.0.1:0"}, prometheus.NewRegistry(), func() error { return nil }, log)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -111,7 +111,7 @@ func TestAdminOverTLS(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	admin, err := node.StartAdmin("127.0.0.1:0", folder, prometheus.NewRegistry(), func() error { return nil }, log)
+	admin, err := node.StartAdmin(node.Settings{Admin: "127.0.0.1:0", CertDirectory: folder}, prometheus.NewRegistry(), func() error { return nil }, log)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -50,6 +50,7 @@ func QuorumLosses(status placement.Status, node string) string {
 // Machine-readable error codes.
 const (
 	CodeBad         = "bad-request"
+	CodeForbidden   = "forbidden"
 	CodeNoNode      = "no-such-node"
 	CodeNoShard     = "no-such-shard"
 	CodeRefused     = "refused"

@@ -40,6 +40,8 @@ type trustStore struct {
 	lists []*x509.RevocationList
 }
 
+func (t trustStore) hasCAs() bool { return len(t.authorities) > 0 }
+
 func readTrusted(file, revokedFile string, listed bool) (t trustStore, err error) {
 	t.authorities, err = pemfile.Certificates(file)
 	if err != nil {

@@ -25,13 +25,14 @@ var ErrInvalid = errors.New("certs")
 
 // Directory is one node's certificate directory.
 type Directory struct {
-	dir       string
-	now       func() time.Time
-	nodes     *authority
-	peer      *pair
-	server    *pair           // nil if the client ports do not use TLS
-	clients   *clientVerifier // nil if client certificates are not required
-	operators *clientVerifier // nil if the admin port does not use TLS
+	dir    string
+	now    func() time.Time
+	nodes  *authority
+	peer   *pair
+	server *pair // nil if the client ports do not use TLS
+	// serverFile is where the server certificate is expected.
+	serverFile         string
+	clients, operators *clientVerifier
 }
 
 // Open loads a node's files and checks that other nodes will accept its certificate. The outcome of each later reload
@@ -49,34 +50,50 @@ func Open(dir, node string, now func() time.Time, log *slog.Logger) (f *Director
 	if _, err := f.GossipKeys(); err != nil {
 		return nil, err
 	}
-	if f.clients, err = f.verifier("clients", log); err != nil {
-		return nil, err
-	}
-	if f.operators, err = f.verifier("operators", log); err != nil {
-		return nil, err
-	}
 	// The server certificate is optional.
 	server := f.pair(node+"-server", log, func(c *x509.Certificate, _ *x509.CertPool) error { return checkValid(c, f.now()) })
-	if _, err := os.Stat(server.files[0]); !errors.Is(err, os.ErrNotExist) {
+	f.serverFile = server.files[0]
+	if exists(f.serverFile) {
 		f.server = server
 		if err := server.load(); err != nil {
 			return nil, err
 		}
 	}
-	if f.operators != nil && f.server == nil {
-		return nil, fmt.Errorf("%w: %s has an operator CA but no server certificate", ErrInvalid, dir)
+	f.clients = f.verifier("clients", nil, log)
+	if err := f.clients.by.load(); err != nil {
+		return nil, err
+	}
+	var unusable error
+	if f.server == nil {
+		unusable = fmt.Errorf("%w: %s has an operator CA but no server certificate", ErrInvalid, dir)
+	}
+	f.operators = f.verifier("operators", unusable, log)
+	if err := f.operators.by.load(); err != nil {
+		return nil, err
 	}
 	return f, nil
 }
 
-// verifier returns the client verifier for the named CA, or nil if the directory has no such CA.
-func (f *Directory) verifier(name string, log *slog.Logger) (*clientVerifier, error) {
-	d := &clientVerifier{by: f.authority(name, log)}
-	err := d.by.load()
-	if errors.Is(err, os.ErrNotExist) {
-		return nil, nil
+func exists(file string) bool {
+	_, err := os.Stat(file)
+	return !errors.Is(err, os.ErrNotExist)
+}
+
+// verifier returns the client verifier for the named CA. The CA's file is optional, and applies as soon as it appears,
+// unless unusable gives a reason why it cannot. Its removal is a failed reload, so that a port never opens by accident.
+func (f *Directory) verifier(name string, unusable error, log *slog.Logger) *clientVerifier {
+	by := f.authority(name, log)
+	read := by.read
+	by.read = func() (trustStore, error) {
+		if !by.last.hasCAs() && !exists(by.files[0]) { // watched holds its lock during a read
+			return trustStore{}, nil
+		}
+		if unusable != nil {
+			return trustStore{}, unusable
+		}
+		return read()
 	}
-	return d, err
+	return &clientVerifier{by: by}
 }
 
 func (f *Directory) pair(name string, log *slog.Logger, check func(*x509.Certificate, *x509.CertPool) error) *pair {
@@ -176,10 +193,10 @@ func (f *Directory) GossipKeys() ([][]byte, error) {
 func (f *Directory) ServesTLS() bool { return f.server != nil }
 
 // RequiresClientCert reports whether clients must present a certificate.
-func (f *Directory) RequiresClientCert() bool { return f.server != nil && f.clients != nil }
+func (f *Directory) RequiresClientCert() bool { return f.server != nil && f.clients.by.get().hasCAs() }
 
 // RequiresOperatorCert reports whether the admin port requires mutual TLS.
-func (f *Directory) RequiresOperatorCert() bool { return f != nil && f.operators != nil }
+func (f *Directory) RequiresOperatorCert() bool { return f != nil && f.operators.by.get().hasCAs() }
 
 // Server returns the TLS 1.3 configuration for a client port with the given ALPN protocols, or nil if there is no
 // server certificate. If there is a client CA, the handshake fails without a certificate from that CA.
@@ -188,9 +205,7 @@ func (f *Directory) Server(protocols ...string) *tls.Config {
 		return nil
 	}
 	c := f.serverConfig(protocols...)
-	if f.RequiresClientCert() {
-		c.GetConfigForClient = f.clients.configForClient(c)
-	}
+	c.GetConfigForClient = f.clients.configForClient(c)
 	return c
 }
 

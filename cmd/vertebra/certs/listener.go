@@ -13,31 +13,51 @@ import (
 // errRevoked means that an otherwise valid certificate has been revoked.
 var errRevoked = errors.New("the certificate or its CA is revoked")
 
-// Listener wraps a client listener to track its connections, so that [Directory.Recheck] can close them. It returns l if
-// client certificates are not required.
+// Listener wraps a client listener to track its connections, so that [Directory.Recheck] can close them. The TLS
+// handshake must run directly on those connections. It returns l if the client ports do not use TLS.
 func (f *Directory) Listener(l net.Listener) net.Listener {
-	if !f.RequiresClientCert() {
+	if !f.ServesTLS() {
 		return l
 	}
 	return &listener{l, f.clients}
 }
 
-// Admin wraps the admin listener in TLS that requires an operator's certificate. It returns l if f is nil or has no
-// operator CA.
+// Admin wraps the admin listener. While the directory has an operator CA, new connections use TLS and require an
+// operator's certificate. It returns l if f is nil or has no server certificate.
 func (f *Directory) Admin(l net.Listener) net.Listener {
-	if !f.RequiresOperatorCert() {
+	if f == nil || !f.ServesTLS() {
 		return l
 	}
 	c := f.serverConfig("http/1.1")
 	c.GetConfigForClient = f.operators.configForClient(c)
-	return tls.NewListener(&listener{l, f.operators}, c)
+	return &adminListener{listener{l, f.operators}, c}
+}
+
+// adminListener chooses between TLS and plain TCP for each connection.
+type adminListener struct {
+	listener
+	config *tls.Config
+}
+
+// Accept implements net.Listener.
+func (l *adminListener) Accept() (net.Conn, error) {
+	conn, err := l.listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	if l.door.by.get().hasCAs() {
+		return tls.Server(conn, l.config), nil
+	}
+	l.door.keep(conn, nil)
+	return conn, nil
 }
 
 // clientVerifier verifies client certificates against an authority and tracks the connections that it has accepted.
 type clientVerifier struct {
-	by    *authority
-	mu    sync.Mutex
-	conns map[*client]struct{}
+	by *authority
+	mu sync.Mutex
+	// conns holds the verified chains of each connection. One that was accepted without a CA has none.
+	conns map[net.Conn][][]*x509.Certificate
 }
 
 // listener associates each accepted connection with a [clientVerifier].
@@ -55,11 +75,10 @@ func (l *listener) Accept() (net.Conn, error) {
 	return &client{Conn: conn, door: l.door}, nil
 }
 
-// client is an accepted connection and its verified certificate chains.
+// client is an accepted connection, which leaves its verifier when it closes.
 type client struct {
 	net.Conn
-	door   *clientVerifier
-	chains [][]*x509.Certificate
+	door *clientVerifier
 }
 
 // NetConn returns the underlying connection, as tls.Conn does.
@@ -71,14 +90,17 @@ func (c *client) Close() error {
 	return c.Conn.Close()
 }
 
-func (d *clientVerifier) keep(c *client, chains [][]*x509.Certificate) {
+// keep tracks a connection, if it came from a listener of this package.
+func (d *clientVerifier) keep(conn net.Conn, chains [][]*x509.Certificate) {
+	if _, own := conn.(*client); !own {
+		return
+	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.conns == nil {
-		d.conns = map[*client]struct{}{}
+		d.conns = map[net.Conn][][]*x509.Certificate{}
 	}
-	c.chains = chains
-	d.conns[c] = struct{}{}
+	d.conns[conn] = chains
 }
 
 func (d *clientVerifier) forget(c *client) {
@@ -87,23 +109,28 @@ func (d *clientVerifier) forget(c *client) {
 	delete(d.conns, c)
 }
 
-func (d *clientVerifier) list() []*client {
+func (d *clientVerifier) list() map[net.Conn][][]*x509.Certificate {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return slices.Collect(maps.Keys(d.conns))
+	return maps.Clone(d.conns)
 }
 
-// Recheck closes client and operator connections whose certificate has been revoked or whose CA is no longer trusted.
-// It returns the number closed.
+// Recheck closes the connections of clients and operators that a handshake would now reject: their certificate is
+// revoked, expired or missing, or its CA is no longer trusted. It returns the number closed.
 func (f *Directory) Recheck() (cut int) {
+	now := f.now()
+	isExpired := func(c *x509.Certificate) bool { return now.After(c.NotAfter) }
 	for _, d := range []*clientVerifier{f.clients, f.operators} {
-		if d == nil {
+		trust := d.by.get()
+		if !trust.hasCAs() {
 			continue
 		}
-		trust := d.by.get()
-		for _, c := range d.list() {
-			if !trust.trusts(c.chains) {
-				_ = c.Close()
+		isValid := func(chain []*x509.Certificate) bool {
+			return trust.trustsChain(chain) && !slices.ContainsFunc(chain, isExpired)
+		}
+		for conn, chains := range d.list() {
+			if !slices.ContainsFunc(chains, isValid) {
+				_ = conn.Close()
 				cut++
 			}
 		}
@@ -113,18 +140,24 @@ func (f *Directory) Recheck() (cut int) {
 
 // trusts reports whether any chain ends at a trusted CA and contains no revoked certificate.
 func (t trustStore) trusts(chains [][]*x509.Certificate) bool {
-	return slices.ContainsFunc(chains, func(chain []*x509.Certificate) bool {
-		if len(chain) == 0 || slices.ContainsFunc(chain, t.isRevoked) {
-			return false
-		}
-		return t.known[string(chain[len(chain)-1].Raw)]
-	})
+	return slices.ContainsFunc(chains, t.trustsChain)
+}
+
+func (t trustStore) trustsChain(chain []*x509.Certificate) bool {
+	if len(chain) == 0 || slices.ContainsFunc(chain, t.isRevoked) {
+		return false
+	}
+	return t.known[string(chain[len(chain)-1].Raw)]
 }
 
 // configForClient returns a GetConfigForClient function that verifies each client against the current CAs and CRLs.
 func (d *clientVerifier) configForClient(base *tls.Config) func(*tls.ClientHelloInfo) (*tls.Config, error) {
 	return func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		trust := d.by.get()
+		if !trust.hasCAs() {
+			d.keep(hello.Conn, nil)
+			return nil, nil // the handshake continues with base
+		}
 		c := base.Clone()
 		c.GetConfigForClient = nil
 		c.ClientAuth, c.ClientCAs = tls.RequireAndVerifyClientCert, trust.roots
@@ -133,9 +166,7 @@ func (d *clientVerifier) configForClient(base *tls.Config) func(*tls.ClientHello
 			if !trust.trusts(s.VerifiedChains) {
 				return errRevoked
 			}
-			if met, ok := hello.Conn.(*client); ok {
-				d.keep(met, s.VerifiedChains)
-			}
+			d.keep(hello.Conn, s.VerifiedChains)
 			return nil
 		}
 		return c, nil

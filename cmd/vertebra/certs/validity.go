@@ -1,6 +1,14 @@
 package certs
 
-import "time"
+import (
+	"errors"
+	"fmt"
+	"time"
+)
+
+// ErrNeedsRestart is wrapped by the report of a server certificate that was added to a running node. It is the only
+// change that does not apply at once, because it changes the URL of every client.
+var ErrNeedsRestart = errors.New("was added, but the client ports begin to use TLS only when the node restarts")
 
 // Validity is the validity period of a certificate or CRL that the node uses.
 type Validity struct {
@@ -40,13 +48,10 @@ func (f *Directory) Validities() (terms []Validity, refused []error) {
 		shown, err := p.terms()
 		terms, refused = append(terms, shown...), appendError(refused, err)
 	}
-	authorities := []*authority{f.nodes}
-	for _, d := range []*clientVerifier{f.clients, f.operators} {
-		if d != nil {
-			authorities = append(authorities, d.by)
-		}
+	if f.server == nil && exists(f.serverFile) {
+		refused = append(refused, fmt.Errorf("%s %w", f.serverFile, ErrNeedsRestart))
 	}
-	for _, a := range authorities {
+	for _, a := range []*authority{f.nodes, f.clients.by, f.operators.by} {
 		believed, err := a.terms()
 		terms, refused = append(terms, believed...), appendError(refused, err)
 	}

@@ -18,7 +18,6 @@ import (
 	"vertebra/api/server/edge"
 	"vertebra/cluster"
 	"vertebra/cmd/vertebra/adminapi"
-	"vertebra/cmd/vertebra/certs"
 	"vertebra/cmd/vertebra/cli"
 )
 
@@ -33,13 +32,14 @@ type AdminServer struct {
 	Cluster *ClusterAPI
 }
 
-// StartAdmin starts the admin server. It uses TLS if folder is non-nil and has an operator CA.
-func StartAdmin(address string, folder *certs.Directory, registry *prometheus.Registry, ready func() error, log *slog.Logger) (*AdminServer, error) {
-	listener, err := net.Listen("tcp", address)
+// StartAdmin starts the admin server at s.Admin. It uses TLS while the certificate directory has an operator CA.
+// Otherwise it serves the local users that [onlyLocalOperators] admits, or every client in a sandbox.
+func StartAdmin(s Settings, registry *prometheus.Registry, ready func() error, log *slog.Logger) (*AdminServer, error) {
+	listener, err := net.Listen("tcp", s.Admin)
 	if err != nil {
 		return nil, &cli.SettingError{Name: "admin", Reason: err.Error()}
 	}
-	listener = folder.Admin(listener)
+	listener = s.CertDirectory.Admin(listener)
 	mux := http.NewServeMux()
 	AdminPages(mux, registry, ready)
 	calls := &ClusterAPI{log: log, ready: ready}
@@ -51,13 +51,21 @@ func StartAdmin(address string, folder *certs.Directory, registry *prometheus.Re
 		}
 		http.NotFound(w, r)
 	})
-	// Any client that can connect is authorised, so block requests made by web pages in an operator's browser.
-	handler := http.NewCrossOriginProtection().Handler(withMajority(calls.checkMajority, mux))
-	if !folder.RequiresOperatorCert() {
-		handler = checkHostHeader(handler, nil)
+	// An operator's browser is authorised, so block the requests that web pages make in it.
+	secure := http.NewCrossOriginProtection().Handler(withMajority(calls.checkMajority, mux))
+	plain := checkHostHeader(secure, nil)
+	if !s.Sandbox {
+		plain = onlyLocalOperators(plain, log)
 	}
 	a := &AdminServer{listener, &http.Server{
-		Handler:           handler,
+		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.TLS != nil {
+				secure.ServeHTTP(w, r)
+			} else {
+				plain.ServeHTTP(w, r)
+			}
+		}),
+		ConnContext:       withLocalPeer,
 		ReadHeaderTimeout: 5 * time.Second,
 		ReadTimeout:       30 * time.Second,
 		WriteTimeout:      5 * time.Minute, // a CPU profile or trace lasts as long as the client requests

@@ -3,6 +3,7 @@ package node
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -98,7 +99,10 @@ const urgentExpiry = 3 * 24 * time.Hour
 func (c certificates) notices() (found []placement.Problem) {
 	terms, refused := c.validities()
 	for _, err := range refused {
-		text := "cannot reload a changed file; fix it before the node restarts: " + err.Error()
+		text := err.Error()
+		if !errors.Is(err, certs.ErrNeedsRestart) {
+			text = "cannot reload a changed file; fix it before the node restarts: " + text
+		}
 		found = append(found, placement.Problem{Severity: placement.Risk, Kind: placement.KindCertificateFile, Text: text})
 	}
 	now := c.now()

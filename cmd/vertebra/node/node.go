@@ -263,14 +263,14 @@ func (p *ports) listen(s Settings, with Deps, edge *api.Edge, handler http.Handl
 		handler = closeConnectionsIf(&p.draining, handler)
 	}
 	p.httpServer = edge.Server(handler)
-	web, rpc := edge.HTTPListener(p.http), edge.Listener(p.grpc)
+	p.handshakes = &handshakeListener{Listener: edge.Listener(p.grpc), pending: map[*handshakeConn]struct{}{}}
+	var web, rpc net.Listener = edge.HTTPListener(p.http), p.handshakes
 	var secure credentials.TransportCredentials
 	if s.CertDirectory != nil && s.CertDirectory.ServesTLS() {
 		web, rpc = s.CertDirectory.Listener(web), s.CertDirectory.Listener(rpc)
 		p.httpServer.TLSConfig = s.CertDirectory.Server("h2", "http/1.1")
 		secure = credentials.NewTLS(s.CertDirectory.Server("h2"))
 	}
-	p.handshakes = &handshakeListener{Listener: rpc, pending: map[*handshakeConn]struct{}{}}
 	p.grpcServer = edge.GRPCServer(secure, with.Ready)
 	go func() {
 		if p.httpServer.TLSConfig == nil {
@@ -279,7 +279,7 @@ func (p *ports) listen(s Settings, with Deps, edge *api.Edge, handler http.Handl
 			p.served <- p.httpServer.ServeTLS(web, "", "")
 		}
 	}()
-	go func() { p.served <- p.grpcServer.Serve(p.handshakes) }()
+	go func() { p.served <- p.grpcServer.Serve(rpc) }()
 	return nil
 }
 

@@ -97,7 +97,7 @@ func (p *Runner) RunNode(ctx context.Context, s Settings, log *slog.Logger, prep
 	registry.MustRegister(prometheus.NewCounterFunc(prometheus.CounterOpts{
 		Name: "vertebra_log_dropped_lines_total", Help: "Log lines dropped because the log output was blocked.",
 	}, func() float64 { return float64(p.Log.Dropped()) }))
-	admin, err := StartAdmin(s.Admin, s.CertDirectory, registry, ready.ready, log)
+	admin, err := StartAdmin(s, registry, ready.ready, log)
 	if err != nil {
 		return err
 	}
