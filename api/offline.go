@@ -26,7 +26,9 @@ func NewOffline(now time.Time) (*offline.Engine, error) {
 // offlineRules returns the rules by which patients are loaded without a node.
 func offlineRules() offline.Rules {
 	return offline.Rules{
-		Parse:        func(line []byte, now time.Time) (offline.Seed, error) { return demographics.ParseSeedAt(line, now) },
+		Parse: func(line []byte, now time.Time) (offline.Seed, error) {
+			return demographics.ParseLine(line, now, demographics.LineOptions{})
+		},
 		Decode:       func(b []byte, now time.Time) (offline.Seed, error) { return demographics.DecodeSeed(b, now) },
 		Read:         demographics.ReadSurvivor,
 		RequestCheck: quality.RequestCheck,

@@ -220,10 +220,10 @@ func TestLoaderKeepsAndChecksMerges(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, edge.Limits{})
 	client := vertebrav1.NewLocatorClient(r.dial(t))
-	run := func(keepMerges bool, lines ...string) (messages string) {
+	run := func(lines ...string) (messages string) {
 		t.Helper()
 		list := func(b load.BadLine) { messages += fmt.Sprintf("%d: %s\n", b.Line, b.Reason) }
-		o := load.Options{KeepMerges: keepMerges, OnBad: list, OnWarning: list}
+		o := load.Options{OnBad: list, OnWarning: list}
 		if _, err := load.Run(requestContext(t), client, strings.NewReader(strings.Join(lines, "\n")), o); err != nil {
 			t.Fatal(err)
 		}
@@ -237,19 +237,45 @@ func TestLoaderKeepsAndChecksMerges(t *testing.T) {
 		}
 		return got.Held.NhsNumber, string(got.Held.Records[0].Json)
 	}
-	messages := run(false, mergedInto(george, georgeII.number), mergedInto(harold, nth(99)), georgeII.plain(),
+	messages := run(mergedInto(george, georgeII.number), mergedInto(harold, nth(99)), georgeII.plain(),
 		winifred.line("U", "", `"invalidated":true`), mergedInto(winifred, georgeII.number))
 	if want := "5: the line would undo an invalidation without setting pds.invalidated\n" +
 		"2: the merge leads to no valid record, so the patient cannot be read (RESOURCE_NOT_FOUND)\n"; messages != want {
 		t.Errorf("got %q, want %q", messages, want)
 	}
-	messages = run(true, george.line("R", `,"deceasedDateTime":"2024-05-02"`, ""))
+	messages = run(george.line("R", `,"deceasedDateTime":"2024-05-02"`, `"fields":["surname"]`))
 	if number, patient := read(george); messages != "" || number != georgeII.number ||
 		!strings.Contains(patient, `"code":"R"`) || !strings.Contains(patient, "2024-05-02") {
 		t.Errorf("after a table's row: %s %s", messages, patient)
 	}
-	run(false, george.plain())
+	run(george.plain())
 	if number, _ := read(george); number != george.number {
 		t.Error("a FHIR line did not undo the merge")
+	}
+}
+
+func TestAPreviewCountsWhatTheLoadDoes(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, edge.Limits{})
+	client := vertebrav1.NewLocatorClient(r.dial(t))
+	run := func(o load.Options, lines ...string) string {
+		t.Helper()
+		summary, err := load.Run(requestContext(t), client, strings.NewReader(strings.Join(lines, "\n")), o)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return fmt.Sprintf("%+v, %d left out", summary.Effects, summary.Bad)
+	}
+	run(load.Options{}, george.plain(), harold.plain(), winifred.plain())
+	stranger := `{"resourceType":"Patient","id":"` + winifred.number + `","birthDate":"2020-02-02",` +
+		`"name":[{"family":"Oyelaran","given":["Tunde"]}]}`
+	lines := []string{george.plain(), harold.line("R", "", ""), stranger, mergedInto(georgeII, george.number), "{"}
+	for _, o := range []load.Options{{Preview: true}, {Preview: true}, {}} {
+		if got, want := run(o, lines...), "{Created:1 Changed:1 Unchanged:1}, 2 left out"; got != want {
+			t.Errorf("preview %t: got %s, want %s", o.Preview, got, want)
+		}
+	}
+	if got, want := run(load.Options{Force: true}, lines...), "{Created:0 Changed:1 Unchanged:3}, 1 left out"; got != want {
+		t.Errorf("forced: got %s, want %s", got, want)
 	}
 }

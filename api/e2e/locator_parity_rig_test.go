@@ -180,7 +180,7 @@ func (r *parityRig) addPatient(name, number, security string) parityPatient {
 
 // patientsFor returns the patients on whom to try an operation. Loads have their own, whose records nothing compares.
 func (r *parityRig) patientsFor(o locatorOperation) []parityPatient {
-	if strings.HasPrefix(o.name, "PutPerson") {
+	if strings.HasPrefix(o.name, "PutPerson") || o.name == "PreviewPerson" {
 		return []parityPatient{{name: "loaded", number: someone, survivor: someone}}
 	}
 	return r.patients

@@ -132,6 +132,10 @@ func counterpartOf(t *testing.T, name string, p parityPatient) (counterpart, boo
 		return read(imms + "?-immunization.target=FLU&_include=Immunization:patient&patient.identifier=" + identifier)
 	case "PutPerson Patient": // a load allocates no NHS number
 		return load("worker", "POST", pds+"/Patient", plainPatient(p.number), "/demographics/CreatePatient")
+	case "PreviewPerson":
+		c, _ := counterpartOf(t, "PutPerson Patient", p)
+		c.message = &vertebrav1.PreviewPerson{Put: c.message.(*vertebrav1.PutPerson)}
+		return c, true
 	case "PutPerson Bundle":
 		return load("application", "POST", scr+"/Bundle", summaryOf(p.number, uuid.NewString()), "")
 	case "PutPerson DocumentReference":

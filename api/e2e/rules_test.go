@@ -70,7 +70,8 @@ func TestHeadersOfAGatewayAreDocumented(t *testing.T) {
 func TestRulesNameEveryOperation(t *testing.T) {
 	t.Parallel()
 	rules := api.Rules()
-	unused := map[string]bool{"access/IssueToken": true, "access/UserInfo": true, "locator/PutPerson": true, "locator/PatchPerson": true}
+	unused := map[string]bool{"access/IssueToken": true, "access/UserInfo": true, "locator/PutPerson": true, "locator/PatchPerson": true,
+		"locator/PreviewPerson": true}
 	for service, table := range rules {
 		for i, line := range table {
 			name := service + "/" + line.Operation

@@ -20,6 +20,7 @@ type batch struct {
 	end, endLine         int64
 	loaded, vaccinations int64
 	others, accesses     int64
+	effects              Effects
 	bad                  []BadLine
 	// attempts counts the responses so far, for the backoff.
 	attempts int

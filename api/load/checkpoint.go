@@ -33,9 +33,10 @@ type Checkpoint struct {
 	Bad    int64 `json:"bad"`
 	// Vaccinations is the part of Loaded that is vaccinations.
 	Vaccinations int64 `json:"vaccinations,omitempty"`
-	// Others and AccessesLeftOut are as in Summary.
-	Others          int64 `json:"others,omitempty"`
-	AccessesLeftOut int64 `json:"accessesLeftOut,omitempty"`
+	// Others, AccessesLeftOut and Effects are as in Summary.
+	Others          int64   `json:"others,omitempty"`
+	AccessesLeftOut int64   `json:"accessesLeftOut,omitempty"`
+	Effects         Effects `json:"effects,omitzero"`
 	// Head is the SHA-256 of the input's first HeadBytes bytes.
 	HeadBytes int    `json:"headBytes"`
 	Head      string `json:"head"`

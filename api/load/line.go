@@ -156,14 +156,17 @@ const (
 	vaccinationPrefix = "vaccination/"
 )
 
-// operation returns the operation that loads or checks the line.
-func (l *line) operation(keepMerge bool) *vertebrav1.Operation {
+// operation returns the operation that loads, previews or checks the line.
+func (l *line) operation(o *Options) *vertebrav1.Operation {
 	if l.check != "" {
 		return &vertebrav1.Operation{Operation: &vertebrav1.Operation_Get{
 			Get: &vertebrav1.Selection{NhsNumber: l.check, Kinds: []vertebrav1.Kind{vertebrav1.Kind_KIND_PATIENT}},
 		}}
 	}
-	return &vertebrav1.Operation{Operation: &vertebrav1.Operation_PutPerson{
-		PutPerson: &vertebrav1.PutPerson{Json: l.text, KeepMerge: keepMerge},
-	}}
+	put := &vertebrav1.PutPerson{Json: l.text, Force: o.Force}
+	if o.Preview {
+		preview := &vertebrav1.PreviewPerson{Put: put}
+		return &vertebrav1.Operation{Operation: &vertebrav1.Operation_PreviewPerson{PreviewPerson: preview}}
+	}
+	return &vertebrav1.Operation{Operation: &vertebrav1.Operation_PutPerson{PutPerson: put}}
 }

@@ -230,7 +230,7 @@ func (l *loader) dispatch(ctx context.Context) {
 			b.due = time.Time{}
 			operations := make([]*vertebrav1.Operation, len(b.open))
 			for i := range b.open {
-				operations[i] = b.open[i].operation(l.KeepMerges)
+				operations[i] = b.open[i].operation(&l.Options)
 			}
 			l.session.outbox <- &vertebrav1.StreamRequest{Id: b.id, Operations: operations} // has room for the whole window
 		}
@@ -315,6 +315,8 @@ func (l *loader) handleResponse(resp *vertebrav1.StreamResponse) error {
 			} else if isOtherRecord(b.open[i].text) {
 				b.others++
 				l.othersNow++
+			} else {
+				b.effects.count(result)
 			}
 		case reasonOf(failure) == CodeAccessesLeftOut:
 			accesses, _ := Accesses(b.open[i].text)
@@ -370,6 +372,7 @@ func (l *loader) settle() error {
 		l.done.Loaded += b.loaded
 		l.done.Vaccinations += b.vaccinations
 		l.done.Others += b.others
+		l.done.Effects.add(b.effects)
 		l.done.AccessesLeftOut += b.accesses
 		l.done.Bad += int64(len(b.bad))
 		l.window[0] = nil
@@ -407,7 +410,7 @@ func (l *loader) summary() Summary {
 		ResumedAt: l.resumed.Line, ResumedOffset: l.resumed.Offset,
 		LoadedNow: l.loadedNow, Vaccinations: l.done.Vaccinations, VaccinationsNow: l.vaccinationsNow,
 		Others: l.done.Others, OthersNow: l.othersNow, AccessesLeftOut: l.done.AccessesLeftOut,
-		Elapsed: time.Since(l.started),
+		Effects: l.done.Effects, Elapsed: time.Since(l.started),
 		Retries: l.retries, Reconnects: l.reconnects,
 	}
 }

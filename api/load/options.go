@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/consensus/pacing"
 )
 
@@ -17,8 +18,10 @@ type Options struct {
 	Split Splitter
 	// If set, Prepare transforms each line. An error skips the line, and must not quote it.
 	Prepare func(text []byte) ([]byte, error)
-	// KeepMerges means that the input's format cannot state a merge, so that a line must not undo one.
-	KeepMerges bool
+	// Force loads a patient's line even if it is a repeat, or describes another person than the number's owner.
+	Force bool
+	// Preview stores nothing, and reports the effect that each line would have on the patients as they are.
+	Preview bool
 	// InFlight limits the unacknowledged batches. The default is 8.
 	InFlight int
 	// BackoffMin and BackoffMax bound the retry delay, by default to 50 ms and 5 s. The server may ask for up to a
@@ -70,10 +73,39 @@ type Summary struct {
 	Vaccinations, VaccinationsNow int64
 	// Others and OthersNow are the parts that are neither vaccinations nor patients as they are now.
 	Others, OthersNow int64
+	// Effects counts the patients' lines among Loaded.
+	Effects Effects
 	// AccessesLeftOut counts the invented accesses that the cluster does not accept. Their lines are not Bad.
 	AccessesLeftOut int64
 	// Retries counts retried batches, and Reconnects broken streams.
 	Retries, Reconnects int64
+}
+
+// Effects counts patients' lines by what they have done.
+type Effects struct {
+	Created   int64 `json:"created"`
+	Changed   int64 `json:"changed"`
+	Unchanged int64 `json:"unchanged"`
+}
+
+// count counts the line that has a result.
+func (e *Effects) count(result *vertebrav1.Result) {
+	for _, r := range result.GetHeld().GetRecords() {
+		switch r.GetEffect() {
+		case vertebrav1.Effect_EFFECT_CREATED:
+			e.Created++
+		case vertebrav1.Effect_EFFECT_CHANGED:
+			e.Changed++
+		case vertebrav1.Effect_EFFECT_UNCHANGED:
+			e.Unchanged++
+		}
+	}
+}
+
+func (e *Effects) add(other Effects) {
+	e.Created += other.Created
+	e.Changed += other.Changed
+	e.Unchanged += other.Unchanged
 }
 
 // PerSecond returns the lines loaded per second.

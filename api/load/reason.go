@@ -17,7 +17,7 @@ var fieldPattern = regexp.MustCompile(`(?:in field|Missing value -) '([A-Za-z][A
 
 // wholePattern matches the diagnostics that are safe to print in full. Others may quote the line.
 var wholePattern = regexp.MustCompile(`^Invalid value - (the [a-z]+ is over [0-9]+ bytes|the test number of its id is that of another person|` +
-	`the line would undo [a-z. ]+|[a-z]+ are loaded only for test NHS numbers)$`)
+	`the NHS number belongs to a patient with [a-z ]+|the line would undo [a-z. ]+|[a-z]+ are loaded only for test NHS numbers)$`)
 
 // limitPattern matches the diagnostics for well-formed JSON that exceeds a limit of the server's parser.
 var limitPattern = regexp.MustCompile(`^[^']*(nested too deep|too many members|too many values) at byte [0-9]`)

@@ -35,7 +35,7 @@ func TestLoadTable(t *testing.T) {
 	if status := p.Run(t.Context(), []string{"load", file, "--grpc", server.GRPCAddress}); status != cli.ExitFindings || len(fake.people) != 2 {
 		t.Errorf("status %d, %d people\n%s", status, len(fake.people), p.err.String())
 	}
-	if born := gjson.Get(fake.people["9990000018"], "birthDate").String(); born != "1980-05-06" {
+	if born := gjson.Get(fake.people["9990000018"], "resource.birthDate").String(); born != "1980-05-06" {
 		t.Errorf("born on %q", born)
 	}
 	for name, output := range map[string]string{"dry run": dry.err.String(), "load": p.err.String()} {

@@ -147,10 +147,11 @@ func (f *fakeNode) Stream(stream vertebrav1.Locator_StreamServer) error {
 		}
 		response := &vertebrav1.StreamResponse{Id: request.Id}
 		for _, o := range request.Operations {
-			text := string(o.GetPutPerson().Json)
-			f.mu.Lock()
-			f.people[servecmd.NumberOf([]byte(text))] = text
-			f.mu.Unlock()
+			if put := o.GetPutPerson(); put != nil {
+				f.mu.Lock()
+				f.people[servecmd.NumberOf(put.Json)] = string(put.Json)
+				f.mu.Unlock()
+			}
 			response.Results = append(response.Results, &vertebrav1.Result{Result: &vertebrav1.Result_Held{Held: &vertebrav1.Held{}}})
 		}
 		if err := stream.Send(response); err != nil {

@@ -183,7 +183,12 @@ func (s *strictSandbox) useLocator(t *testing.T) []string {
 	if status := p.Run(t.Context(), []string{"load", "-"}); status != 0 {
 		t.Errorf("load: %s", p.err.String())
 	}
-	return []string{"Write", "PutPerson", "PatchPerson", "Get", "GetMany", "Leaders", "Stream"}
+	p.Stdin = strings.NewReader(pennycook("9995000156") + "\n")
+	if status := p.Run(t.Context(), []string{"load", "-", "--dry-run"}); status != 0 ||
+		!strings.Contains(p.out.String(), "patients: 0 new, 0 changed, 1 unchanged") {
+		t.Errorf("preview: %s%s", p.out.String(), p.err.String())
+	}
+	return []string{"Write", "PutPerson", "PreviewPerson", "PatchPerson", "Get", "GetMany", "Leaders", "Stream"}
 }
 
 // pennycook returns a Patient that differs from the others of its kind only in the NHS number.

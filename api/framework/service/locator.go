@@ -3,6 +3,7 @@ package service
 import (
 	"context"
 	"errors"
+	"net/http"
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
@@ -44,8 +45,9 @@ type PatientHooks struct {
 	CheckRole func(caller access.Caller, role string) error
 	// Redaction returns the redaction for other services' records, or nil. If it fails, those records are not returned.
 	Redaction func(r record.Reader, caller access.Caller, n fhir.Number) (*people.Redaction, error)
-	// LoadKeepingMerge is like RecordKind.Load, but a Patient that states no merge keeps the stored one.
-	LoadKeepingMerge func(resource []byte) (LoadSpec, error)
+	// Put is like RecordKind.Load, but follows the options of a put. Its rule responds with status 201 for a new patient,
+	// 200 for a changed one and 304 for one that stays as it is.
+	Put func(*vertebrav1.PutPerson) (LoadSpec, error)
 	// Patch updates the Patient record. PatchOperation names the equivalent operation, and AuthorisePatch is like
 	// AuthoriseNumber for it.
 	Patch          func(context.Context, Call, *vertebrav1.PatchPerson) (fhir.Response, error)
@@ -78,6 +80,23 @@ type LoadSpec struct {
 	Around    func(ctx context.Context, once func() error) error
 	Unbatched bool
 	Do        func(context.Context, Call) (fhir.Response, error)
+}
+
+// LoadedRecord returns the record that reports the response to a load.
+func LoadedRecord(kind vertebrav1.Kind, resp fhir.Response) *vertebrav1.Record {
+	r := &vertebrav1.Record{Kind: kind, Json: resp.Body, Version: resp.Version}
+	if kind != vertebrav1.Kind_KIND_PATIENT {
+		return r
+	}
+	switch resp.Status {
+	case http.StatusCreated:
+		r.Effect = vertebrav1.Effect_EFFECT_CREATED
+	case http.StatusOK:
+		r.Effect = vertebrav1.Effect_EFFECT_CHANGED
+	case http.StatusNotModified:
+		r.Effect = vertebrav1.Effect_EFFECT_UNCHANGED
+	}
+	return r
 }
 
 // ErrNotBatchable means that a load needs more than one transaction. A service wraps it in an error of its own.

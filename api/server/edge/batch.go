@@ -140,7 +140,7 @@ func (s *batches) run(ctx context.Context, t *task) (number string, records []*v
 
 // loaded returns the result of a load.
 func (t *task) loaded(resp fhir.Response) []*vertebrav1.Record {
-	return []*vertebrav1.Record{{Kind: t.Kind, Json: resp.Body, Version: resp.Version}}
+	return []*vertebrav1.Record{service.LoadedRecord(t.Kind, resp)}
 }
 
 // One implements service.Batches.

@@ -23,8 +23,8 @@ type Seed interface {
 	Subject() record.Subject
 	// Merges returns the NHS number into which the line merges the patient, if any.
 	Merges() (into record.Subject, merged bool)
-	// Append appends the encoding that Rules.Decode accepts. If keepsMerge is set, that load never undoes a merge.
-	Append(b []byte, keepsMerge bool) []byte
+	// Append appends the encoding that Rules.Decode accepts.
+	Append(b []byte) []byte
 	// Store loads the patient, running each transaction through update.
 	Store(update func(record.Subject, txn.Func) error) error
 }

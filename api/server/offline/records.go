@@ -44,10 +44,10 @@ const (
 	recordLine
 )
 
-// Append appends the encoding that [Engine.Load] accepts. If keepsMerge is set, that load never undoes a merge.
-func (l Line) Append(b []byte, keepsMerge bool) []byte {
+// Append appends the encoding that [Engine.Load] accepts.
+func (l Line) Append(b []byte) []byte {
 	if l.seed != nil {
-		return l.seed.Append(append(b, seedLine), keepsMerge)
+		return l.seed.Append(append(b, seedLine))
 	}
 	return append(record.AppendBytes(append(b, recordLine), l.Subject), l.text...)
 }

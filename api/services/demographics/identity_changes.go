@@ -170,6 +170,9 @@ func (BackOffice) Describe(r record.Reader, n fhir.Number) (all []*fhir.Value, e
 			if err != nil {
 				return nil, err
 			}
+			if rec.Key == loadedLinesKey(subject) {
+				continue
+			}
 			if seen++; seen > maxDescribedVersions && rec.Key.Table == record.Demographics {
 				break
 			}

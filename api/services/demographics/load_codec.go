@@ -13,9 +13,8 @@ import (
 )
 
 // Append appends the encoding of a newly parsed seed, so that an import can sort its lines without parsing them twice.
-// If keepsMerge is set, the decoded seed never undoes a merge. Only the same build can decode the result.
-func (s Seed) Append(b []byte, keepsMerge bool) []byte {
-	s.keepsMerge = keepsMerge
+// Only the same build can decode the result.
+func (s Seed) Append(b []byte) []byte {
 	var flags byte
 	for i, flag := range s.flags() {
 		if *flag {
@@ -24,6 +23,7 @@ func (s Seed) Append(b []byte, keepsMerge bool) []byte {
 	}
 	into, _ := s.Merges()
 	b = binary.AppendUvarint(append(b, flags, byte(s.security), byte(s.status.State)), s.version)
+	b = binary.BigEndian.AppendUint64(binary.AppendUvarint(b, uint64(s.fields)), s.hash)
 	b = record.AppendBytes(record.AppendBytes(record.AppendBytes(b, into), s.number), s.ownID)
 	b = record.AppendBytes(record.AppendBytes(b, s.before), s.after)
 	for _, v := range [...]*Values{&s.register.History, &s.register.Hidden} {
@@ -41,6 +41,8 @@ func DecodeSeed(b []byte, now time.Time) (Seed, error) {
 		now:      now,
 		security: security,
 		version:  d.Uvarint(),
+		fields:   fieldSet(d.Uvarint()),
+		hash:     d.Uint64(),
 		status:   people.Status{State: state, MergedInto: fhir.Number(d.Bytes())},
 		number:   fhir.Number(d.Bytes()),
 		ownID:    string(d.Bytes()),
@@ -57,8 +59,8 @@ func DecodeSeed(b []byte, now time.Time) (Seed, error) {
 	return s, nil
 }
 
-func (s *Seed) flags() [5]*bool {
-	return [...]*bool{&s.statesValidity, &s.alive, &s.keepsMerge, &s.announce, &s.earlier}
+func (s *Seed) flags() [7]*bool {
+	return [...]*bool{&s.statesValidity, &s.alive, &s.keepsMerge, &s.announce, &s.earlier, &s.guarded, &s.forced}
 }
 
 func decodeValues(d *record.Decoder) Values {

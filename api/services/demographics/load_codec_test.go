@@ -11,7 +11,7 @@ import (
 // checkSeedEncoding checks that a result of ParseSeed survives its encoding.
 func checkSeedEncoding(t *testing.T, seed demographics.Seed) {
 	t.Helper()
-	decoded, err := demographics.DecodeSeed(seed.Append(nil, false), time.Time{})
+	decoded, err := demographics.DecodeSeed(seed.Append(nil), time.Time{})
 	if err != nil || !reflect.DeepEqual(decoded, seed) {
 		t.Fatalf("decoded %+v, %v; want %+v", decoded, err, seed)
 	}
@@ -27,7 +27,7 @@ func FuzzDecodeSeed(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	f.Add(seed.Append(nil, false))
+	f.Add(seed.Append(nil))
 	f.Fuzz(func(t *testing.T, encoded []byte) {
 		checkSeedEncoding(t, seed)
 		if _, err := demographics.DecodeSeed(encoded, time.Time{}); err != nil {

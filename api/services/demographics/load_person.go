@@ -16,7 +16,7 @@ import (
 
 // Load creates or replaces a patient by NHS number, without a claim or a duplicate search. A new patient gets status
 // 201 and keeps the seed's version, or 1. A replaced patient gets 200 and the next version. If nothing would change,
-// Load returns 200 and writes nothing, so a load can be restarted.
+// Load returns 200 and keeps the version, so a load can be restarted.
 //
 // The Patient and its register are written atomically. Events are emitted only if the seed sets pds.announce, because
 // filling a cluster is not news to subscribers.
@@ -32,43 +32,94 @@ func Load(tx *txn.Tx, s Seed) (fhir.Response, error) {
 }
 
 // replace is Load for a transaction that has read the stored Patient old, whose version is 0 if there is none.
-func (s Seed) replace(tx *txn.Tx, old record.Record) (_ fhir.Response, err error) {
-	register, found := record.Key{Subject: s.Subject(), Table: record.Register}, old.Version != 0
-	if s, err = s.withStatuses(tx, old); err != nil {
+func (s Seed) replace(tx *txn.Tx, old record.Record) (fhir.Response, error) {
+	s, err := s.withStatuses(tx, old)
+	if err != nil {
 		return fhir.Response{}, err
 	}
-	var oldRegister record.Record
-	if found { // a register is only ever written with its Patient
-		if oldRegister, _, err = tx.Get(register); err != nil {
+	if old.Version == 0 {
+		return s.create(tx)
+	}
+	if err := s.checkOwner(old.Body); err != nil {
+		return fhir.Response{}, err
+	}
+	oldRegister, _, err := tx.Get(record.Key{Subject: s.Subject(), Table: record.Register})
+	if err != nil {
+		return fhir.Response{}, err
+	}
+
+	// Find the patient that the seed leaves.
+	p := Person{Number: s.number, Version: old.Version, Status: s.status, Before: old, RegisterBefore: oldRegister}
+	changed := everyField
+	if s.fields == 0 {
+		p.tidy = true
+	} else {
+		if s, changed, err = s.onto(old, oldRegister); err != nil {
 			return fhir.Response{}, err
 		}
+		// The values that a forced line replaces may never have been the patient's.
+		p.Now, p.keepsFormer = s.now, !s.forced
 	}
-	p := Person{
-		Number: s.number, Version: max(s.version, 1), Register: s.register, Status: s.status,
-		Before: old, RegisterBefore: oldRegister, tidy: true,
+	p.Register = s.register
+	same, err := s.isStored(p)
+	if err != nil {
+		return fhir.Response{}, err
 	}
-	status := 201
-	if found {
-		if err := s.checkOwner(old.Body); err != nil {
-			return fhir.Response{}, err
-		}
-		status, p.Version = 200, old.Version
-		if same, err := s.isStored(p); same || err != nil {
-			return fhir.Response{Status: status, Version: p.Version, Body: s.body(p.Version)}, err
-		}
-		p.Version++
+	if same {
+		return fhir.Response{Status: 200, Version: p.Version, Body: s.body(p.Version)}, s.remember(tx, p, 0)
 	}
+
+	p.Version++
 	p.Body = s.body(p.Version)
 	writes, err := PersonWrites(p)
 	if err != nil {
 		return fhir.Response{}, err
 	}
 	tx.BlindWrite(writes...)
-	if s.announce && found {
+	if s.announce {
 		p.Now = s.now // decides whether a registration has ended
-		err = p.emitFacts(tx)
+		if err := p.emitFacts(tx); err != nil {
+			return fhir.Response{}, err
+		}
 	}
-	return fhir.Response{Status: status, Version: p.Version, Body: p.Body}, err
+	if was, _ := people.AccessStatusOf(old); was.Status != p.Status { // withStatuses has reported any error
+		changed |= statusFields
+	}
+	return fhir.Response{Status: 200, Version: p.Version, Body: p.Body}, s.remember(tx, p, changed)
+}
+
+// create stores the seed as a new patient.
+func (s Seed) create(tx *txn.Tx) (fhir.Response, error) {
+	p := Person{Number: s.number, Version: max(s.version, 1), Register: s.register, Status: s.status, tidy: true}
+	p.Body = s.body(p.Version)
+	writes, err := PersonWrites(p)
+	if err != nil {
+		return fhir.Response{}, err
+	}
+	tx.BlindWrite(writes...)
+	return fhir.Response{Status: 201, Version: p.Version, Body: p.Body}, s.remember(tx, p, everyField)
+}
+
+// isNeedless reports whether the seed has nothing to add to the stored Patient old, because it is an earlier version or
+// a repeat. It returns an error if the seed describes another person.
+func (s Seed) isNeedless(tx *txn.Tx, old record.Record) (bool, error) {
+	if s.earlier && old.Version >= max(s.version, 1) {
+		return true, nil
+	}
+	if !s.guarded || old.Version == 0 {
+		return false, nil
+	}
+	loaded, err := readLoadedLines(tx, s.Subject())
+	if err != nil {
+		return false, err
+	}
+	if loaded.wouldUndo(s, old.Version) {
+		return true, nil
+	}
+	if err := s.checkOwner(old.Body); err != nil { // its reason is the more precise one
+		return false, err
+	}
+	return false, s.checkSamePerson(tx, old, loaded.repaired)
 }
 
 // Put is Load without the response. Use Store for a seed that may merge NHS numbers.

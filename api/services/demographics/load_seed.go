@@ -35,6 +35,13 @@ type Seed struct {
 	alive bool
 	// keepsMerge means that the input's format cannot state a merge.
 	keepsMerge bool
+	// If set, fields are the only details that the input states. A stored patient keeps the others.
+	fields fieldSet
+	// If set, hash identifies a line, which the patient's record remembers.
+	hash uint64
+	// guarded means that the seed is ignored if it is a repeat, and rejected if it describes another person. forced means
+	// that it is a line without those guards.
+	guarded, forced bool
 	// byBackOffice means that the seed is a merge by the back office, which may overrule its earlier decisions.
 	byBackOffice bool
 	// announce makes the load emit events.
@@ -65,22 +72,38 @@ func ParseSeed(line []byte) (Seed, error) { return ParseSeedAt(line, time.Time{}
 
 // ParseSeedAt is like ParseSeed, but moves names, addresses and contact points that have ended by now to the history.
 func ParseSeedAt(line []byte, now time.Time) (Seed, error) {
+	v, err := parseSeedJSON(line)
+	if err != nil {
+		return Seed{}, err
+	}
+	return readSeed(v, now)
+}
+
+func parseSeedJSON(line []byte) (*fhir.Value, error) {
 	if len(line) > MaxSeedBytes {
-		return Seed{}, issues.NewIssue(issues.CodeInvalidValue, "Invalid value - the person is over "+strconv.Itoa(MaxSeedBytes)+" bytes")
+		return nil, issues.NewIssue(issues.CodeInvalidValue, "Invalid value - the person is over "+strconv.Itoa(MaxSeedBytes)+" bytes")
 	}
 	v, err := fhir.ParseJSON(line)
 	if err != nil {
-		return Seed{}, issues.NewIssue(issues.CodeInvalidValue, "Invalid value - "+err.Error())
+		return nil, issues.NewIssue(issues.CodeInvalidValue, "Invalid value - "+err.Error())
 	}
+	return v, nil
+}
+
+// readSeed validates and normalises a parsed line.
+func readSeed(v *fhir.Value, now time.Time) (Seed, error) {
 	s := Seed{now: now}
 	patient, path := v, ""
 	if resource := v.Get("resource"); resource != nil {
-		patient, path = resource, "resource/"
 		if err := s.parsePDS(v); err != nil {
 			return Seed{}, err
 		}
+		patient = resource
+		if s.fields == 0 { // the author of a table has never seen the object around its rows
+			path = "resource/"
+		}
 	}
-	err = seedForm{&s, patient, path, now}.readPatient()
+	err := seedForm{&s, patient, path, now}.readPatient()
 	return s, err
 }
 
@@ -278,7 +301,10 @@ func (s *Seed) parsePDS(v *fhir.Value) error {
 	if !isObject(pds) {
 		return seedError(pds, "pds")
 	}
-	if err := onlyMembers(pds, "history", "hidden", "supersededBy", "invalidated", "announce", "earlier"); err != nil {
+	if err := onlyMembers(pds, "history", "hidden", "supersededBy", "invalidated", "announce", "earlier", "fields"); err != nil {
+		return err
+	}
+	if err := s.readFields(pds); err != nil {
 		return err
 	}
 	if err := s.readStatus(pds); err != nil {

@@ -112,6 +112,9 @@ func (s Seed) raise(tx *txn.Tx, rec record.Record, stays bool) error {
 	if err == nil && s.announce && changed {
 		err = p.emitFacts(tx)
 	}
+	if err == nil && !s.byBackOffice {
+		err = noteRaise(tx, rec, version)
+	}
 	return err
 }
 
@@ -144,7 +147,8 @@ func rewrite(tx *txn.Tx, rec record.Record, version uint64, change func(*fhir.Va
 	return p, err
 }
 
-// Merge is like Load, but also handles a seed that merges its NHS number into another.
+// Merge is like Load, but also handles a seed that merges its NHS number into another, and guards a line (see
+// [ParseLine]).
 //
 // Concurrent merges commit in different shards, and must not form a cycle. A merge therefore commits only if no other
 // merge has passed through its number since it began recording its own chain. In a cycle, each merge would have had to
@@ -157,7 +161,11 @@ func Merge(tx *txn.Tx, s Seed) (fhir.Response, error) {
 	if err != nil {
 		return fhir.Response{}, err
 	}
-	if s.earlier && old.Version >= max(s.version, 1) {
+	needless, err := s.isNeedless(tx, old)
+	if err != nil {
+		return fhir.Response{}, err
+	}
+	if needless {
 		return fhir.Response{Status: 200, Version: old.Version}, nil
 	}
 	if _, merged := people.SupersededBy(old); !merged && s.status.State != people.Superseded {

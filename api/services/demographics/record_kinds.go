@@ -2,6 +2,8 @@ package demographics
 
 import (
 	"context"
+	"net/http"
+	"slices"
 
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/issues"
@@ -9,6 +11,7 @@ import (
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 	"vertebra/storage/record/prefetch"
 )
@@ -23,7 +26,8 @@ func (s *server) kinds() []service.RecordKind {
 	}
 	return []service.RecordKind{
 		{
-			Kind: vertebrav1.Kind_KIND_PATIENT, Operation: "ReadPatient", Type: "Patient", Load: s.loader(false),
+			Kind: vertebrav1.Kind_KIND_PATIENT, Operation: "ReadPatient", Type: "Patient",
+			Load: func(line []byte) (service.LoadSpec, error) { return s.put(&vertebrav1.PutPerson{Json: line}) },
 			// There is no LoadOperation: CreatePatient allocates an NHS number, which a load does not.
 			Hint: readHint,
 			Respond: func(_ context.Context, _ service.Call, r record.Reader, caller access.Caller,
@@ -32,8 +36,7 @@ func (s *server) kinds() []service.RecordKind {
 			},
 			Person: &service.PatientHooks{
 				AuthoriseNumber: asked(OpRetrieve), CheckRole: checkSessionRole, Redaction: RedactionFor,
-				LoadKeepingMerge: s.loader(true),
-				Patch:            s.patch, PatchOperation: OpUpdate.name(), AuthorisePatch: asked(OpUpdate),
+				Put: s.put, Patch: s.patch, PatchOperation: OpUpdate.name(), AuthorisePatch: asked(OpUpdate),
 			},
 		},
 		{
@@ -47,16 +50,15 @@ func (s *server) kinds() []service.RecordKind {
 	}
 }
 
-// loader returns the function that parses a loaded patient. If keepsMerge is set, its loads never undo a merge.
-func (s *server) loader(keepsMerge bool) func([]byte) (service.LoadSpec, error) {
-	return func(resource []byte) (service.LoadSpec, error) {
-		seed, err := ParseSeedAt(resource, s.env.Now())
-		if err != nil {
-			return service.LoadSpec{}, err
-		}
-		seed.keepsMerge = keepsMerge
-		return s.load(seed), nil
+// put parses a loaded patient.
+func (s *server) put(put *vertebrav1.PutPerson) (service.LoadSpec, error) {
+	seed, err := ParseLine(put.GetJson(), s.env.Now(), LineOptions{
+		KeepMerge: put.GetKeepMerge(), Force: put.GetForce(), Forgetful: !s.env.Supports(versions.Release10),
+	})
+	if err != nil {
+		return service.LoadSpec{}, err
 	}
+	return s.load(seed), nil
 }
 
 // load prepares the load of a patient. A load that merges NHS numbers is not batched with others.
@@ -67,6 +69,10 @@ func (s *server) load(seed Seed) service.LoadSpec {
 		Rule: func(tx *txn.Tx) (fhir.Response, error) {
 			resp, err := Merge(tx, seed)
 			resp.Body = nil // the client already has the resource
+			isPatient := func(w record.Write) bool { return w.Key.Table == record.Demographics }
+			if !slices.ContainsFunc(tx.Pending().Writes, isPatient) {
+				resp.Status = http.StatusNotModified
+			}
 			return resp, err
 		},
 		Around: func(ctx context.Context, once func() error) error {

@@ -56,6 +56,7 @@ var table = access.Policy{
 	batched("Get"), batched("GetMany"), batched("Write"), batched("Stream"), batched("PatchPerson"),
 	{Operation: "Leaders", Worker: access.Open, Application: access.Open, Privileged: access.Open},
 	{Operation: "PutPerson", Worker: access.Open, Application: access.Open, Privileged: access.Open, Scopes: []string{access.LoadScope}},
+	{Operation: "PreviewPerson", Worker: access.Open, Application: access.Open, Privileged: access.Open, Scopes: []string{access.LoadScope}},
 }
 
 func batched(operation string) access.Rule {
@@ -141,6 +142,8 @@ func (s *server) operation(caller access.Caller, o *vertebrav1.Operation) servic
 		return s.put(caller, o.PutPerson)
 	case *vertebrav1.Operation_PatchPerson:
 		return s.patch(o.PatchPerson)
+	case *vertebrav1.Operation_PreviewPerson:
+		return s.preview(caller, o.PreviewPerson.GetPut())
 	}
 	return unknown
 }

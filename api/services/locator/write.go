@@ -3,11 +3,15 @@ package locator
 import (
 	"cmp"
 	"context"
+	"errors"
+	"net/http"
 	"slices"
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/storage/record"
 )
@@ -30,16 +34,45 @@ func (s *server) put(caller access.Caller, put *vertebrav1.PutPerson) service.Ba
 		}
 	}
 	t.Admit = of.admitLoad
-	load := of.Load
-	if put.GetKeepMerge() && of.Kind == s.patients.Kind {
-		load = of.Person.LoadKeepingMerge
+	var loading service.LoadSpec
+	var err error
+	if of.Kind == s.patients.Kind {
+		loading, err = of.Person.Put(put)
+	} else {
+		loading, err = of.Load(put.GetJson())
 	}
-	loading, err := load(put.GetJson())
 	if err != nil {
 		t.Err, t.Body = err, put.GetJson()
 		return t
 	}
 	t.Subject, t.Load, t.Kind = loading.Subject, &loading, of.Kind
+	return t
+}
+
+// preview returns the task that finds the effect of a put. It runs a Patient's transaction on a view, and discards the
+// writes.
+func (s *server) preview(caller access.Caller, put *vertebrav1.PutPerson) service.BatchTask {
+	t := s.put(caller, put)
+	load, subject, kind := t.Load, t.Subject, t.Kind
+	t.Name, t.Writes, t.Load = "PreviewPerson", false, nil
+	t.Do = func(ctx context.Context, c service.Call) (string, []*vertebrav1.Record, error) {
+		if kind != s.patients.Kind {
+			return string(subject), nil, nil
+		}
+		resp, err := c.Read(ctx, subject, func(r record.Reader) (fhir.Response, error) {
+			tx := txn.Begin(r, subject)
+			resp, err := load.Rule(tx)
+			if !errors.Is(err, service.ErrNotBatchable) {
+				return resp, err
+			}
+			// The next steps write to other shards, so assume that they succeed.
+			if tx.Version(people.Key(fhir.Number(subject))) == 0 {
+				return fhir.Response{Status: http.StatusCreated}, nil
+			}
+			return fhir.Response{Status: http.StatusOK}, nil
+		})
+		return string(subject), []*vertebrav1.Record{service.LoadedRecord(kind, fhir.Response{Status: resp.Status})}, err
+	}
 	return t
 }
 

@@ -15,8 +15,6 @@ type Input struct {
 	Path string
 	// Records yields the records that end after an offset, as load.Scan does. It is called at most once.
 	Records func(offset int64) iter.Seq2[load.Record, error]
-	// KeepsMerges reports whether the format cannot state a merge. It is called after Records has yielded a record.
-	KeepsMerges func() bool
 	// If set, Notes returns the remarks about the input as a whole. It is called after Records has ended.
 	Notes func() []string
 }

@@ -99,9 +99,9 @@ func (r *inputReader) read(ctx context.Context) error {
 }
 
 func (r *inputReader) start(records []load.Record) {
-	b, keepsMerges := batch{records, make(chan error, 1)}, r.job.Inputs[r.input].KeepsMerges()
+	b := batch{records, make(chan error, 1)}
 	r.pending = append(r.pending, b)
-	go func() { b.done <- r.parse(records, keepsMerges) }()
+	go func() { b.done <- r.parse(records) }()
 }
 
 // await waits until at most limit batches are pending.
@@ -128,7 +128,7 @@ func (r *inputReader) await(limit int) (err error) {
 }
 
 // parse adds the valid lines to the spools.
-func (r *inputReader) parse(records []load.Record, keepsMerges bool) error {
+func (r *inputReader) parse(records []load.Record) error {
 	engine, spools := r.job.workers[0].engine, &r.job.spools
 	var key, value []byte
 	for i := range records {
@@ -157,7 +157,7 @@ func (r *inputReader) parse(records []load.Record, keepsMerges bool) error {
 				return err
 			}
 		}
-		value = line.Append(value, keepsMerges)
+		value = line.Append(value)
 		if err := addGrouped(spools[byNumber], numberBytes, key, value); err != nil {
 			return err
 		}

@@ -53,7 +53,6 @@ func testOptions(t testing.TB, keys *sealed.Keyring, texts ...[]byte) Options {
 			Records: func(offset int64) iter.Seq2[load.Record, error] {
 				return load.Scan(bytes.NewReader(text), load.Options{}, offset)
 			},
-			KeepsMerges: func() bool { return false },
 		})
 	}
 	return o

@@ -175,7 +175,6 @@ func (s *importSettings) run(ctx context.Context, p *cli.Program, paths []string
 
 // fileInput returns an input that opens a file, or standard input for "-", when its turn comes.
 func fileInput(p *cli.Program, path string, format peoplefile.Options) importer.Input {
-	var keepsMerges bool
 	var notes []string
 	records := func(offset int64) iter.Seq2[load.Record, error] {
 		return func(yield func(load.Record, error) bool) {
@@ -185,7 +184,6 @@ func fileInput(p *cli.Program, path string, format peoplefile.Options) importer.
 				return
 			}
 			defer file.Close()
-			keepsMerges = file.keepMerges
 			for rec, err := range load.Scan(file.Reader, load.Options{Split: file.split, Prepare: file.prepare}, offset) {
 				if !yield(rec, readError(file.Name, err)) {
 					return
@@ -194,11 +192,7 @@ func fileInput(p *cli.Program, path string, format peoplefile.Options) importer.
 			notes = file.Notes()
 		}
 	}
-	return importer.Input{
-		Records:     records,
-		KeepsMerges: func() bool { return keepsMerges },
-		Notes:       func() []string { return notes },
-	}
+	return importer.Input{Records: records, Notes: func() []string { return notes }}
 }
 
 // readError adds a file's name to an error from reading it. An unsuitable file is a usage error.

@@ -54,7 +54,11 @@ type Settings struct {
 	TestNumbers bool `koanf:"test-numbers"`
 	// DryRun reads the file without loading it.
 	DryRun bool `koanf:"dry-run"`
+	// Force is load.Options.Force.
+	Force bool `koanf:"force"`
 }
+
+const defaultGRPC = "127.0.0.1:9090"
 
 // LoadCommand returns the load command.
 func LoadCommand(p *cli.Program) *cobra.Command {
@@ -64,10 +68,12 @@ func LoadCommand(p *cli.Program) *cobra.Command {
 		Long: `Load patients into a running cluster. The file may hold FHIR Patients as NDJSON, Bundles, arrays
 or pretty-printed JSON, or a CSV or TSV table with a header. It may be gzip-compressed.
 
-Each record creates or replaces the patient with its NHS number. Invalid records are skipped and
-reported by line. To preview how a file will be interpreted:
+A FHIR record creates or replaces the patient with its NHS number, and a table's row changes only
+the fields that it has columns for. A record that repeats the last load has no effect. Invalid
+records, and those whose NHS number belongs to another person, are skipped and reported by line.
+To preview how a file will be interpreted, and how many patients it would change:
 
-  vertebra load people.csv --dry-run
+  vertebra load people.csv --dry-run --grpc 127.0.0.1:9090
 
 To resume an interrupted load, run the same command again. Progress is saved in FILE.resume, or
 in the --resume file, until the load completes.
@@ -76,10 +82,11 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 some lines were skipped.`,
 		Args: cobra.ExactArgs(1),
 	}
 	flags := cmd.Flags()
-	flags.String("grpc", "127.0.0.1:9090", "gRPC address of a node, or several with commas to continue if one fails")
+	flags.String("grpc", defaultGRPC, "gRPC address of a node, or several with commas to continue if one fails")
 	flags.String("resume", "", "checkpoint file (default FILE.resume, or none for standard input)")
 	flags.String("token", "", "bearer token; prefer VERTEBRA_TOKEN, which does not appear in process lists")
-	flags.Bool("dry-run", false, "validate the file and show how it would be interpreted, without loading it")
+	flags.Bool("dry-run", false, "validate the file without loading it; with --grpc or credentials, also count the patients that would change")
+	flags.Bool("force", false, "also load records that repeat the last load or describe another person, to repair a wrong load")
 	addFileFlags(cmd)
 	flags.Int("batch", 256, "records per batch, up to 1000")
 	flags.Int("in-flight", 8, "maximum unacknowledged batches, up to 64")
@@ -107,6 +114,10 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 some lines were skipped.`,
 		f.Check(s.InFlight >= 1 && s.InFlight <= 64, "in-flight", "%d is not between 1 and 64", s.InFlight)
 		if err := errors.Join(f...); err != nil {
 			return cli.UsageError(err)
+		}
+		namesNode := flags.Changed("grpc") || s.GRPC != defaultGRPC || s.caller() != nil
+		if s.DryRun && !namesNode {
+			s.GRPC = ""
 		}
 		return runLoad(cmd.Context(), p, args[0], s)
 	})
@@ -149,6 +160,7 @@ func runLoad(ctx context.Context, p *cli.Program, path string, s Settings) error
 	}
 	summary, err := LoadPeople(ctx, p, file.Source, s)
 	fmt.Fprintln(p.Stdout, SummaryLine(summary))
+	file.printEffects(p.Stdout, summary)
 	file.Note(p.Stderr)
 	if code := status.Code(err); code == codes.PermissionDenied || code == codes.Unauthenticated && s.Key == "" {
 		err = fmt.Errorf("%w (use --application for a node with --access gateway; otherwise use --application and --key, or a token, with the scope %s, "+
@@ -187,14 +199,13 @@ func LoadPeople(ctx context.Context, p *cli.Program, from Source, s Settings) (l
 	ctx = metadata.NewOutgoingContext(ctx, s.caller())
 	shown := newProgress(p.Stderr, from)
 	defer shown.end()
-	return load.Run(ctx, vertebrav1.NewLocatorClient(conn), from.Reader, load.Options{
+	o := load.Options{
 		Split:          from.split,
 		Prepare:        from.prepare,
-		KeepMerges:     from.keepMerges,
-		OnWarning:      shown.warn,
+		Force:          s.Force,
+		Preview:        s.DryRun,
 		BatchLines:     s.Batch,
 		InFlight:       s.InFlight,
-		Checkpoint:     s.Resume,
 		OnBad:          shown.bad,
 		OnProgress:     shown.advance,
 		PermanentError: met.permanentError,
@@ -203,7 +214,11 @@ func LoadPeople(ctx context.Context, p *cli.Program, from Source, s Settings) (l
 				shown.connectionError(err)
 			}
 		},
-	})
+	}
+	if !s.DryRun {
+		o.Checkpoint, o.OnWarning = s.Resume, shown.warn
+	}
+	return load.Run(ctx, vertebrav1.NewLocatorClient(conn), from.Reader, o)
 }
 
 // caller returns the gRPC metadata that identifies the loader.
@@ -227,8 +242,6 @@ type Source struct {
 	split load.Splitter
 	// prepare is load.Options.Prepare.
 	prepare func([]byte) ([]byte, error)
-	// keepMerges is set for a table, which cannot state a merge.
-	keepMerges bool
 	// If set, read returns the offset in the underlying file. It is needed for compressed or transcoded input.
 	read func() int64
 }
@@ -269,7 +282,6 @@ func OpenPeople(p *cli.Program, path string, o peoplefile.Options) (*openFile, e
 		return nil, f.usageError(err)
 	}
 	f.Reader, f.split, f.prepare = f.Text, f.Split, f.Prepare
-	f.keepMerges = f.Columns != nil
 	if f.Transformed {
 		f.read = raw.count.Load
 	}
@@ -280,6 +292,19 @@ func OpenPeople(p *cli.Program, path string, o peoplefile.Options) (*openFile, e
 func (f *openFile) Note(out io.Writer) {
 	for _, note := range f.Notes() {
 		fmt.Fprintf(out, "%s: %s\n", f.Name, note)
+	}
+}
+
+// printEffects prints what a load does to the patients, and which of their fields the file states.
+func (f *openFile) printEffects(out io.Writer, s load.Summary) {
+	if e := s.Effects; e != (load.Effects{}) {
+		fmt.Fprintf(out, "patients: %d new, %d changed, %d unchanged\n", e.Created, e.Changed, e.Unchanged)
+	}
+	switch {
+	case f.Stated != nil:
+		fmt.Fprintf(out, "the file states only: %s\n", strings.Join(f.Stated, ", "))
+	case s.Loaded > s.Vaccinations+s.Others:
+		fmt.Fprintln(out, "the file states all fields, so a patient loses those that it lacks")
 	}
 }
 
@@ -304,7 +329,8 @@ func (c *countingReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// dryRun prints how the file would be interpreted and which patients would be skipped, without contacting a node.
+// dryRun prints how the file would be interpreted and which patients would be skipped. If s.GRPC is set, it asks
+// that node for the effect of each line.
 func dryRun(ctx context.Context, p *cli.Program, file *openFile, s Settings) error {
 	fmt.Fprintf(p.Stdout, "%s: %s\n", file.Name, file.Format)
 	columns := tabwriter.NewWriter(p.Stdout, 0, 0, 2, ' ', 0)
@@ -318,9 +344,17 @@ func dryRun(ctx context.Context, p *cli.Program, file *openFile, s Settings) err
 	if err := columns.Flush(); err != nil {
 		return err
 	}
-	shown := newProgress(p.Stderr, file.Source)
-	summary, err := load.Run(ctx, checkingLocator{}, file.Reader, load.Options{Split: file.split, Prepare: file.prepare, BatchLines: s.Batch, OnBad: shown.bad, OnProgress: shown.advance})
-	shown.end()
+	var summary load.Summary
+	var err error
+	if s.GRPC != "" {
+		summary, err = LoadPeople(ctx, p, file.Source, s)
+	} else {
+		shown := newProgress(p.Stderr, file.Source)
+		summary, err = load.Run(ctx, checkingLocator{}, file.Reader, load.Options{
+			Split: file.split, Prepare: file.prepare, BatchLines: s.Batch, OnBad: shown.bad, OnProgress: shown.advance,
+		})
+		shown.end()
+	}
 	file.Note(p.Stderr)
 	if errors.As(err, new(*peoplefile.KindError)) {
 		return file.usageError(err)
@@ -330,6 +364,10 @@ func dryRun(ctx context.Context, p *cli.Program, file *openFile, s Settings) err
 	}
 	fmt.Fprintf(p.Stdout, "would load %s and leave out %d; nothing was loaded\n",
 		countText(summary.Loaded, summary.Vaccinations, summary.Others), summary.Bad)
+	file.printEffects(p.Stdout, summary)
+	if s.GRPC == "" {
+		fmt.Fprintln(p.Stdout, "no node was asked: add --grpc to count the new, changed and unchanged patients")
+	}
 	if summary.Bad > 0 {
 		return &cli.StatusError{Status: cli.ExitFindings, Err: fmt.Errorf("%d would be left out", summary.Bad)}
 	}

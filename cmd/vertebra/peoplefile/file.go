@@ -45,6 +45,8 @@ type File struct {
 	Transformed bool
 	// Columns is set only for a table.
 	Columns []Column
+	// Stated names the fields that a table's rows change. It is nil for a file of whole records.
+	Stated []string
 	// assumedUTF8 is true if UTF-8 was assumed because nothing indicates another encoding.
 	assumedUTF8 bool
 	// counts counts the content skipped so far.

@@ -45,6 +45,9 @@ func (f *File) Notes() (notes []string) {
 	if len(unknown) > 0 {
 		notes = append(notes, "ignored columns: "+strings.Join(unknown, ", "))
 	}
+	if t := f.table; t != nil && t.header.hasAny(addressFields...) && !t.header.hasStreet() {
+		notes = append(notes, "the table has no column for the street, so only new patients get its parts of an address")
+	}
 	if f.counts.more {
 		notes = append(notes, "this is one page of a search: the server that it is from has more people")
 	}

@@ -88,7 +88,7 @@ func (f *File) openTable(o Options) error {
 			f.Columns = append(f.Columns, Column{name, string(t.header.fields[i])})
 		}
 	}
-	return nil
+	return f.declareFields(t.header)
 }
 
 // Survey reads a table a second time, from its beginning, to find six-digit dates and unused statuses beyond the part
@@ -147,8 +147,8 @@ func (t *table) findHeader(rows *tabular.Reader) error {
 		}
 		if h, named := headerOf(row, t.renamed); named > 1 {
 			t.header = h
-			// Reject missing and duplicate columns. A row replaces the whole record, so a table without surnames would
-			// erase every patient's surname.
+			// Reject missing and duplicate columns. Without a surname and a date of birth, a row with a wrong NHS number
+			// would change another patient unnoticed.
 			for _, needed := range []field{tabular.FieldNumber, tabular.FieldFamily, tabular.FieldBirth} {
 				if !slices.Contains(h.fields, needed) {
 					return &KindError{fmt.Sprintf("a table without a column for the %s", needed),

@@ -70,8 +70,7 @@ func importSynthetic(ctx context.Context, p *cli.Program, s node.Settings) (err 
 	}
 	summary, err := importer.Run(ctx, importer.Options{
 		Inputs: []importer.Input{{
-			Records:     func(offset int64) iter.Seq2[load.Record, error] { return load.Scan(people, load.Options{}, offset) },
-			KeepsMerges: func() bool { return false },
+			Records: func(offset int64) iter.Seq2[load.Record, error] { return load.Scan(people, load.Options{}, offset) },
 		}},
 		Patients: int64(s.Patients),
 		Archive:  a, Shards: s.Shards, Replicas: s.Replicas,
