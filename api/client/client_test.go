@@ -21,7 +21,7 @@ func TestClientLinksNoStorageEngine(t *testing.T) {
 	allowed := []string{
 		"vertebra/api/client", "vertebra/storage/record", "github.com/cespare/xxhash", "github.com/go-jose/",
 		"github.com/google/uuid", "github.com/tidwall/", "golang.org/x/", "vertebra/consensus/pacing", "vertebra/api/framework/pemfile",
-		"vertebra/consensus/dial",
+		"vertebra/consensus/dial", "vertebra/api/framework/textlines",
 	}
 	for path := range strings.FieldsSeq(string(out)) {
 		if !slices.ContainsFunc(allowed, func(prefix string) bool { return strings.HasPrefix(path, prefix) }) {

@@ -22,7 +22,7 @@ import (
 	"vertebra/lab/testenv"
 )
 
-// A permanent connection error ends a load immediately, with advice, instead of being retried for minutes.
+// A load that has never connected ends at the first failure, with advice, instead of being retried for minutes.
 func TestLoadStopsOnPermanentError(t *testing.T) {
 	folder := func() string {
 		dir := filepath.Join(t.TempDir(), "certs")
@@ -62,17 +62,20 @@ func TestLoadStopsOnPermanentError(t *testing.T) {
 		args     []string
 		wantText string
 	}{
-		"TLS to a node without":     {[]string{"--grpc", plain, "--certs", dir}, "omit --certs"},
-		"none to a node with":       {[]string{"--grpc", secure}, "use --certs"},
-		"the port for HTTP":         {[]string{"--grpc", web.Listener.Addr().String()}, "to the node's gRPC port"},
-		"another authority's node":  {[]string{"--grpc", secure, "--certs", others}, "the node's certificate is not trusted"},
-		"a certificate of somebody": {[]string{"--grpc", secure, "--certs", strange}, "rejected the certificate in --certs"},
+		"TLS to a node without":     {[]string{"--grpc", plain, "--certs", dir}, "does not look like a TLS handshake"},
+		"none to a node with":       {[]string{"--grpc", secure}, "connection"},
+		"the port for HTTP":         {[]string{"--grpc", web.Listener.Addr().String()}, "connection"},
+		"another authority's node":  {[]string{"--grpc", secure, "--certs", others}, "unknown authority"},
+		"a certificate of somebody": {[]string{"--grpc", secure, "--certs", strange}, "connection"},
+		"no node":                   {[]string{"--grpc", freeAddresses(t, 1)[0]}, "connection refused"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := newTestProgram()
 			ctx, cancel := context.WithTimeout(t.Context(), testenv.HangTimeout)
 			defer cancel()
-			if status := p.Run(ctx, append([]string{"load", people}, test.args...)); status != cli.ExitFailed || !strings.Contains(p.err.String(), test.wantText) {
+			status := p.Run(ctx, append([]string{"load", people}, test.args...))
+			explained := strings.Contains(p.err.String(), test.wantText) && strings.Contains(p.err.String(), "check --grpc and --certs")
+			if status != cli.ExitFailed || !explained {
 				t.Errorf("status %d: %s", status, p.err.String())
 			}
 		})

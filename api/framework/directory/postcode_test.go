@@ -7,8 +7,11 @@ import (
 	"strings"
 	"testing"
 
+	"golang.org/x/text/encoding"
+
 	"vertebra/api/fhir/calendar/calendartest"
 	"vertebra/api/framework/tabular/tabulartest"
+	"vertebra/api/framework/textlines"
 	"vertebra/storage/record"
 )
 
@@ -17,7 +20,8 @@ func readAreas(file string) (areas []Area, err error) {
 	if err != nil {
 		return nil, err
 	}
-	err = format.ReadFile(strings.NewReader(file), func(_ int64, row Row, fault error) error {
+	text := textlines.Decode(strings.NewReader(file), encoding.Nop)
+	err = format.ReadFile(text, func(_ int64, row Row, fault error) error {
 		if fault == nil {
 			areas = append(areas, row.Area)
 		}

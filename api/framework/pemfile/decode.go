@@ -2,13 +2,16 @@ package pemfile
 
 import (
 	"bytes"
-	"encoding/binary"
 	"encoding/pem"
 	"fmt"
+	"io"
 	"regexp"
 	"strings"
 	"unicode"
-	"unicode/utf16"
+
+	"golang.org/x/text/encoding"
+
+	"vertebra/api/framework/textlines"
 )
 
 const (
@@ -22,12 +25,19 @@ var (
 	// base64Line matches a whole line of a block's content, and decoration the comments that resemble one.
 	base64Line = regexp.MustCompile(`^[A-Za-z0-9+/]{60,}=*$`)
 	decoration = regexp.MustCompile(`^[[:xdigit:]+/]+$`)
+	// misread matches what would otherwise pass for a comment in UTF-16: the hyphens of an appended block in UTF-8 or in
+	// the other byte order, and half a character at the end of the file.
+	misread = regexp.MustCompile(`\x{2d2d}{2}|\x{2d00}{2}|-\x{fffd}$`)
 )
 
 // Decode returns the intact blocks in data. Its error describes the first part that is neither one of them nor a comment.
 func Decode(data []byte) ([]*pem.Block, error) {
+	decoded, err := io.ReadAll(textlines.Decode(bytes.NewReader(data), encoding.Nop))
+	if err != nil {
+		return nil, err
+	}
 	// Windows's copy command ends a concatenation with Ctrl-Z.
-	text := strings.NewReplacer("\r\n", "\n", "\r", "\n", "\ufeff", "", "\x1a", "").Replace(toUTF8(data))
+	text := strings.NewReplacer("\r\n", "\n", "\r", "\n", "\ufeff", "", "\x1a", "").Replace(string(decoded))
 	var d decoder
 	for line := range strings.Lines(text) {
 		d.line++
@@ -40,29 +50,6 @@ func Decode(data []byte) ([]*pem.Block, error) {
 	}
 	d.finishBlock()
 	return d.blocks, d.err
-}
-
-// toUTF8 converts data if it is UTF-16. Anything in it that has another encoding becomes or keeps a NUL.
-func toUTF8(data []byte) string {
-	if bytes.Contains(data, []byte("-----")) || !bytes.Contains(data, []byte("-\x00-\x00-")) {
-		return string(data)
-	}
-	var order binary.ByteOrder = binary.LittleEndian
-	if data[0] == 0xfe || data[0] == 0 {
-		order = binary.BigEndian
-	}
-	units := make([]uint16, (len(data)+1)/2)
-	for i := range len(data) / 2 {
-		units[i] = order.Uint16(data[2*i:])
-	}
-	const swappedHyphen = '-' << 8
-	return strings.Map(func(r rune) rune {
-		assigned := unicode.IsGraphic(r) || unicode.In(r, unicode.Cc, unicode.Cf)
-		if !assigned || r == swappedHyphen || r == unicode.ReplacementChar {
-			return 0
-		}
-		return r
-	}, string(utf16.Decode(units)))
 }
 
 // decoder divides lines into comments and blocks, and gives each block to encoding/pem on its own.
@@ -88,8 +75,9 @@ func (d *decoder) add(raw string) {
 		if strings.Contains(line, endMarker) {
 			d.finishBlock()
 		}
-	case strings.ContainsFunc(line, func(r rune) bool { return r < ' ' && !unicode.IsSpace(r) }):
-		d.fail(d.line, "has binary data or a second text encoding; convert DER and PKCS #12 to PEM")
+	case strings.ContainsFunc(line, func(r rune) bool { return r < ' ' && !unicode.IsSpace(r) }), misread.MatchString(raw):
+		d.fail(d.line, "has binary data, a second text encoding or UTF-16 without a byte order mark; "+
+			"convert DER and PKCS #12 to PEM, and save text as UTF-8")
 	case line[0] == '#':
 	case strings.Contains(line, beginMarker), strings.Contains(line, endMarker),
 		base64Line.MatchString(line) && !decoration.MatchString(line):

@@ -84,10 +84,10 @@ type Reader struct {
 	parsed *bufio.Reader
 }
 
-// NewReader returns a Reader for a file that an operator has passed to a command. Cells are separated by commas,
-// semicolons, tabs or bars, and a title may precede the table. A malformed row does not affect the others.
-func NewReader(file io.Reader) *Reader {
-	return &Reader{in: textlines.Open(file), parsed: bufio.NewReader(nil)}
+// NewReader returns a Reader for the UTF-8 text of a file that an operator has passed to a command. Cells are separated
+// by commas, semicolons, tabs or bars, and a title may precede the table. A malformed row does not affect the others.
+func NewReader(text io.Reader) *Reader {
+	return &Reader{in: textlines.OpenUTF8(text), parsed: bufio.NewReader(nil)}
 }
 
 // NewMailboxReader returns a Reader for a file of at most maxBytes that was sent to a service's mailbox. Its first row
@@ -95,9 +95,7 @@ func NewReader(file io.Reader) *Reader {
 //
 // A job that one node has begun may be continued by a node of another release, so both must read the same rows.
 func NewMailboxReader(file io.Reader, maxBytes int64) *Reader {
-	r := NewReader(file)
-	r.maxBytes = maxBytes
-	return r
+	return &Reader{in: textlines.Open(file), parsed: bufio.NewReader(nil), maxBytes: maxBytes}
 }
 
 // ExpectDecimals tells a new Reader that cells may have decimal commas, as in "a;1,5;2,5". It then prefers any other

@@ -7,5 +7,7 @@
 // Files can be gigabytes long and are processed in turns, possibly on different nodes. Memory use is therefore bounded
 // by the longest allowed line, and reading can resume from a stored position.
 //
+// Commands never resume. They convert a whole file with [Decode], which needs a byte order mark to recognise UTF-16.
+//
 // A Reader must not be used concurrently.
 package textlines

@@ -85,6 +85,9 @@ func Open(file io.Reader) *Reader {
 	return r
 }
 
+// OpenUTF8 returns a Reader for text that is in UTF-8 already.
+func OpenUTF8(text io.Reader) *Reader { return Resume(text, Position{}) }
+
 // Resume returns a Reader that continues at a position. rest must begin at the position's offset.
 func Resume(rest io.Reader, at Position) *Reader {
 	return &Reader{in: bufio.NewReaderSize(rest, windowBytes+endingBytes), at: at}

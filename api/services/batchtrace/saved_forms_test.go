@@ -12,7 +12,7 @@ import (
 
 func TestSavedForms(t *testing.T) {
 	const table = columnNames + "\nr1,9000000009,Müller,Nora,,2,19550505,LS1 4AP\nr2,,Oakes,Piers,,1,19771129,LS16 5AA\n"
-	got := tabulartest.Run(t, table, func(file string) (all []matching.Details, _ error) {
+	got := tabulartest.RunMailbox(t, table, func(file string) (all []matching.Details, _ error) {
 		s, err := surveyFile(strings.NewReader(file), currentWorkflow, received)
 		if err != nil || s.Code != fileOK {
 			return nil, fmt.Errorf("code %s, %v", s.Code, err)

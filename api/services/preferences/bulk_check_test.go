@@ -58,7 +58,7 @@ func TestFormsOfABulkCheck(t *testing.T) {
 
 func TestSavedForms(t *testing.T) {
 	const table = firstNumber + ",\n" + secondNumber + ",\n"
-	got := tabulartest.Run(t, table, func(file string) ([]string, error) {
+	got := tabulartest.RunMailbox(t, table, func(file string) ([]string, error) {
 		reply, err := replyTo(file)
 		if strings.HasPrefix(reply, InvalidReply) {
 			return nil, errors.New(reply)

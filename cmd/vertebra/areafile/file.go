@@ -89,13 +89,9 @@ func Read(r io.Reader) (*File, error) {
 // open returns a reader of the table's rows. Codes and postcodes are ASCII, so bytes that are not UTF-8 can only be in
 // columns that are ignored; they are replaced instead of rejected.
 func open(r io.Reader) (*tabular.Reader, error) {
-	text, err := textfile.NewReader(r)
-	if err != nil {
+	in := bufio.NewReader(transform.NewReader(textfile.NewReader(r), runes.ReplaceIllFormed()))
+	if err := textfile.CheckTableStart(in); err != nil {
 		return nil, err
-	}
-	in := bufio.NewReader(transform.NewReader(text, runes.ReplaceIllFormed()))
-	if start, _ := in.Peek(len(textfile.ZipSignature)); string(start) == textfile.ZipSignature {
-		return nil, errors.New("this is a ZIP archive or an Excel workbook; unpack it or save it as CSV")
 	}
 	return tabular.NewReader(in), nil
 }

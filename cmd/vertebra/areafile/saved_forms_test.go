@@ -8,7 +8,7 @@ import (
 )
 
 func TestSavedForms(t *testing.T) {
-	got := tabulartest.Run(t, clean, func(file string) (*File, error) { return Read(strings.NewReader(file)) })
+	got := tabulartest.RunCommand(t, clean, func(file string) (*File, error) { return Read(strings.NewReader(file)) })
 	if got.Postcodes != 3 {
 		t.Error(summary(got))
 	}

@@ -55,7 +55,6 @@ func savedForms() map[string]func(string) string {
 		"disabled copy":    func(s string) string { return "# " + newlines("\n# ")(s) + "\n" + s },
 		"UTF-16LE":         func(s string) string { return inUTF16(binary.LittleEndian, "\ufeffGyőr\r\n"+s) },
 		"UTF-16BE":         func(s string) string { return inUTF16(binary.BigEndian, "\ufeff"+s) },
-		"UTF-16, no mark":  func(s string) string { return inUTF16(binary.LittleEndian, s) },
 	}
 }
 
@@ -87,10 +86,22 @@ func TestDamageIsReported(t *testing.T) {
 		damaged = append(damaged, block[:length])
 	}
 	for _, part := range damaged {
-		for _, text := range []string{block + part, part + block, inUTF16(binary.LittleEndian, block+part)} {
+		for _, text := range []string{block + part, part + block, inUTF16(binary.LittleEndian, "\ufeff"+block+part)} {
 			if _, err := pemfile.Decode([]byte(text)); err == nil {
 				t.Errorf("no error for %q", text)
 			}
+		}
+	}
+}
+
+func TestDamagedUTF16IsReported(t *testing.T) {
+	block := sampleBlock()
+	for name, text := range map[string]string{
+		"no mark":            inUTF16(binary.LittleEndian, block),
+		"cut in a character": inUTF16(binary.LittleEndian, "\ufeff"+block+"---") + "-",
+	} {
+		if _, err := pemfile.Decode([]byte(text)); err == nil || !strings.Contains(err.Error(), "UTF-16") {
+			t.Errorf("%s: %v", name, err)
 		}
 	}
 }

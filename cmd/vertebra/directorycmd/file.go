@@ -1,17 +1,14 @@
 package directorycmd
 
 import (
-	"bytes"
+	"bufio"
 	"errors"
 	"fmt"
 	"hash/maphash"
-	"io"
-	"unicode/utf8"
 
 	"golang.org/x/text/encoding/charmap"
 
 	"vertebra/api/framework/directory"
-	"vertebra/api/framework/textlines"
 	"vertebra/cmd/vertebra/textfile"
 )
 
@@ -36,7 +33,11 @@ type keptRow struct {
 
 // checkFile reads a whole file, and calls skip for each row that will be left out.
 func checkFile(in input, format directory.Format, windows1252 bool, skip func(line int64, reason string)) (*odsFile, error) {
-	line, err := firstLineNotUTF8(in.reader())
+	text := bufio.NewReader(textfile.NewReader(in.reader()))
+	if err := textfile.CheckTableStart(text); err != nil {
+		return nil, err
+	}
+	line, err := textfile.FirstInvalidLine(text)
 	if err != nil {
 		return nil, err
 	}
@@ -68,35 +69,13 @@ func checkFile(in input, format directory.Format, windows1252 bool, skip func(li
 	return f, err
 }
 
-// firstLineNotUTF8 returns the number of the first line that is not UTF-8, or 0. It fails if the file is not text.
-func firstLineNotUTF8(file io.Reader) (first int64, err error) {
-	for lines := textlines.Open(file); ; {
-		line, err := lines.Next()
-		switch number := lines.Position().Line; {
-		case err == io.EOF:
-			return first, nil
-		case err != nil:
-			return 0, err
-		case number == 1 && bytes.HasPrefix(line.Text, []byte(textfile.ZipSignature)):
-			return 0, errors.New("the file is a ZIP archive or a workbook: unpack it, or save it as CSV UTF-8")
-		case bytes.IndexByte(line.Text, 0) >= 0:
-			return 0, errors.New("the file has zero bytes, so it is not text: unpack it, or save it as CSV UTF-8")
-		case first == 0 && !utf8.Valid(line.Text):
-			first = number
-		}
-	}
-}
-
 func (f *odsFile) key(row directory.Row) uint64 {
 	codes := [...]string{row.Organisation.Code, row.Succession.Old, row.Succession.New, row.Area.Code}
 	return maphash.Comparable(f.seed, codes)
 }
 
 func (f *odsFile) read(each func(line int64, row directory.Row, fault error) error) error {
-	text, err := textfile.NewReader(f.reader())
-	if err != nil {
-		return err
-	}
+	text := textfile.NewReader(f.reader())
 	if f.windows1252 {
 		text = charmap.Windows1252.NewDecoder().Reader(text)
 	}

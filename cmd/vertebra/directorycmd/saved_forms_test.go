@@ -9,7 +9,7 @@ import (
 )
 
 func TestSavedForms(t *testing.T) {
-	got := tabulartest.Run(t, edited("\r\n", "\n", "HX1", "LS1"), func(file string) ([]directory.Row, error) {
+	got := tabulartest.RunCommand(t, edited("\r\n", "\n", "HX1", "LS1"), func(file string) ([]directory.Row, error) {
 		rows, messages := read(file, false)
 		if messages != "" {
 			return nil, errors.New(messages)

@@ -18,11 +18,7 @@ const maxSystemBytes = 4 << 20
 // readSystems reads a JSON list of systems, or a single system, and calls each for one system at a time. It returns the
 // number of calls that succeeded.
 func readSystems(in input, each func(directory.System) error) (count int, err error) {
-	text, err := textfile.NewReader(in.reader())
-	if err != nil {
-		return 0, err
-	}
-	limited := &io.LimitedReader{R: text, N: maxSystemBytes}
+	limited := &io.LimitedReader{R: textfile.NewReader(in.reader()), N: maxSystemBytes}
 	buffered := bufio.NewReader(limited)
 	start, _ := buffered.Peek(buffered.Size()) // the decoder meets the same error
 	isList := !strings.HasPrefix(strings.TrimSpace(string(start)), "{")
@@ -63,8 +59,11 @@ func readSystems(in input, each func(directory.System) error) (count int, err er
 // explain locates an error of the decoder, whose offsets do not count from the start of the file. A small file is parsed
 // again as a whole to find the line. For a large one, the position of the system must do.
 func explain(in input, isList bool, system int, err error) error {
-	text, tooLarge := textfile.ReadAll(in.reader())
-	if tooLarge != nil {
+	text, unreadable := textfile.ReadAll(in.reader())
+	if errors.Is(unreadable, textfile.ErrZeroBytes) {
+		return fmt.Errorf("the file %w", unreadable)
+	}
+	if unreadable != nil {
 		return fmt.Errorf("system %d: %w", system, err)
 	}
 	var into any = new(directory.System)

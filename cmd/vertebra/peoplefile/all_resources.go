@@ -19,16 +19,13 @@ type Resource struct {
 // Resources iterates over the resources of all types in a JSON or NDJSON file. It stops after an error.
 func Resources(file io.Reader) iter.Seq2[Resource, error] {
 	return func(yield func(Resource, error) bool) {
-		var text io.Reader
 		raw, _, err := decompress(file)
-		if err == nil {
-			text, err = textfile.NewReader(raw)
-		}
 		if err != nil {
 			yield(Resource{}, err)
 			return
 		}
-		r := &resources{scanner: scanner{in: bufio.NewReader(text), line: 1}, file: &File{}, allTypes: true}
+		text := bufio.NewReader(textfile.NewReader(raw))
+		r := &resources{scanner: scanner{in: text, line: 1}, file: &File{}, allTypes: true}
 		for {
 			record, err := r.next()
 			resource := Resource{Record: record}

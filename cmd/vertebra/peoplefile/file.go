@@ -8,11 +8,12 @@ import (
 	"fmt"
 	"io"
 
+	"golang.org/x/text/encoding"
 	"golang.org/x/text/encoding/htmlindex"
 	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
 
 	"vertebra/api/framework/tabular"
+	"vertebra/api/framework/textlines"
 	"vertebra/api/load"
 	"vertebra/api/services/demographics"
 	"vertebra/cmd/vertebra/textfile"
@@ -22,7 +23,7 @@ import (
 type Options struct {
 	// Dates is the order of day, month and year in a table. If empty, it is inferred from the dates.
 	Dates tabular.DateOrder
-	// Encoding is a WHATWG encoding name. If empty, UTF-8 or UTF-16 is detected.
+	// Encoding is a WHATWG encoding name. The default is UTF-8, and a byte order mark overrides it.
 	Encoding string
 	// Columns maps table columns to fields. Each entry is "column=field", or "column=" to ignore the column.
 	Columns []string
@@ -68,7 +69,6 @@ func Open(r io.Reader, o Options) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
-	f.Transformed = packed
 	start, err := peekStart(raw)
 	if err != nil {
 		return nil, err
@@ -76,21 +76,16 @@ func Open(r io.Reader, o Options) (*File, error) {
 	if err := binaryKind(start); err != nil {
 		return nil, err
 	}
-	var text io.Reader
 	e, err := htmlindex.Get(cmp.Or(o.Encoding, "utf-8"))
 	if err != nil {
 		return nil, fmt.Errorf("--encoding: %q is not a known encoding such as windows-1252", o.Encoding)
 	}
-	if e != unicode.UTF8 { // the UTF-8 decoder would hide invalid bytes
-		text, f.Transformed = transform.NewReader(raw, e.NewDecoder()), true
-	} else {
-		f.assumedUTF8 = !textfile.IsUTF16(start)
-		f.Transformed = f.Transformed || !f.assumedUTF8
-		if text, err = textfile.NewReader(raw); err != nil {
-			return nil, err
-		}
+	if e == unicode.UTF8 {
+		e = encoding.Nop // the UTF-8 decoder would hide invalid bytes
 	}
-	f.Text = bufio.NewReaderSize(text, sampleBytes)
+	f.assumedUTF8 = e == encoding.Nop && !textfile.IsUTF16(start)
+	f.Transformed = packed || !f.assumedUTF8
+	f.Text = bufio.NewReaderSize(textlines.Decode(raw, e), sampleBytes)
 	return f, f.recognise(o)
 }
 

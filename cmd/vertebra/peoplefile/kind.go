@@ -72,14 +72,15 @@ func (f *File) recognise(o Options) error {
 	switch {
 	case len(text) == 0:
 		return &KindError{"an empty file", "there are no patients to load"}
+	case bytes.IndexByte(text[:min(len(text), 2)], 0) >= 0:
+		return &KindError{"not a text file, or UTF-16 without a byte order mark, since it has zero bytes",
+			"save it as UTF-8, or use --encoding utf-16le or utf-16be"}
 	case bytes.HasPrefix(text, []byte("MSH|")), bytes.HasPrefix(text, []byte("FHS|")), bytes.HasPrefix(text, []byte("BHS|")):
 		return &KindError{"HL7 v2", "ask for the people as FHIR or CSV"}
 	case bytes.HasPrefix(lower, []byte("<!doctype html")), bytes.HasPrefix(lower, []byte("<html")):
 		return &KindError{"a web page", "the download may have ended at a login or an error"}
 	case text[0] == '<':
 		return &KindError{"XML", "ask for the people as FHIR JSON or CSV"}
-	case bytes.IndexByte(text, 0) == 0:
-		return &KindError{"not a text file", "ask for the people as FHIR JSON or CSV"}
 	case bytes.HasPrefix(text, []byte("```")):
 		return &KindError{"text between code fences", "remove the lines of ``` above and below"}
 	case hasComment(text) && hasLine(text): // the comment is reported as an invalid line

@@ -10,7 +10,7 @@ import (
 
 func TestSavedForms(t *testing.T) {
 	table := strings.Replace(strings.Replace(tableOfTwo, `"1, High Street"`, "1 High Street", 1), "ZE1 1AA", "LS1 6AE", 1)
-	got := tabulartest.Run(t, table, func(file string) ([]string, error) {
+	got := tabulartest.RunCommand(t, table, func(file string) ([]string, error) {
 		texts, faults, _, err := records(t, file, Options{})
 		if len(faults) > 0 {
 			err = errors.New(faults[0])

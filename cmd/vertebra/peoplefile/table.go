@@ -45,9 +45,7 @@ func (f *File) openTable(o Options) error {
 	if whole := bytes.LastIndexAny(sample, "\r\n"); hasMore && whole > 0 {
 		sample = sample[:whole]
 	}
-	encoded := encodingCounts{line: 1}
-	encoded.count(sample, false)
-	if err := encoded.fault(); err != nil {
+	if err := checkUTF8(bytes.NewReader(sample)); err != nil {
 		return err
 	}
 	t := &table{file: f, order: o.Dates, options: o, seen: firstRows{}, dates: dateNumbers{map[field]bool{}, map[field]int64{}}}

@@ -104,7 +104,6 @@ func TestDamagedRows(t *testing.T) {
 		"9990000026,Secret,Jo,1980-05-06,F,1, High St,123": "more cells than the header",
 		"9990000026,Secret,Jo,1980-05-06,F,\"1 High St,":   "a quotation mark is missing",
 		"9990000026,\"Secret\"x,Jo,1980-05-06,F,y,":        "a quotation mark is missing",
-		"9990000026,M\xfcller,Zoë,1980-05-06,F,y,":         "--encoding windows-1252",
 		"9990000026,\x1b[1mSecret,Jo,1980-05-06,F,y,":      "Surname contains a control character",
 	} {
 		texts, faults, _, err := records(t, head+good+row+"\n"+good+good, Options{})

@@ -10,8 +10,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
+	"golang.org/x/text/encoding"
 
 	"vertebra/api/framework/textlines"
 )
@@ -19,10 +18,11 @@ import (
 // MaxBytes limits the size of the text that [Read] and [ReadAll] return.
 const MaxBytes = 1 << 20
 
-// Errors from [Read] and [ReadAll]. Neither includes the file's content.
+// Errors from [Read] and [ReadAll]. None includes the file's content.
 var (
-	ErrNotText  = errors.New("is not UTF-8 or UTF-16 text: save it as UTF-8")
-	ErrTooLarge = fmt.Errorf("is over %d bytes", MaxBytes)
+	ErrNotText   = errors.New("is not UTF-8 or UTF-16 text: save it as UTF-8")
+	ErrZeroBytes = errors.New("has zero bytes, so it is not text, or is UTF-16 without a byte order mark: save it as UTF-8")
+	ErrTooLarge  = fmt.Errorf("is over %d bytes", MaxBytes)
 )
 
 // Read reads a whole file. Its errors name the file.
@@ -39,60 +39,65 @@ func Read(path string) ([]byte, error) {
 	return text, nil
 }
 
-// ReadAll reads all of r as UTF-8. It returns [ErrNotText] or [ErrTooLarge] for unsuitable input.
+// ReadAll reads all of r as UTF-8. It returns [ErrNotText], [ErrZeroBytes] or [ErrTooLarge] for unsuitable input.
 func ReadAll(r io.Reader) ([]byte, error) {
-	from, wide, err := open(r)
-	if err != nil {
+	raw := bufio.NewReader(r)
+	start, err := raw.Peek(2)
+	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, err
 	}
-	text, err := io.ReadAll(io.LimitReader(from, MaxBytes+1))
+	wide := IsUTF16(start)
+	text, err := io.ReadAll(io.LimitReader(NewReader(raw), MaxBytes+1))
 	switch {
 	case err != nil:
 		return nil, err
 	case len(text) > MaxBytes:
 		return nil, ErrTooLarge
+	case bytes.IndexByte(text, 0) >= 0:
+		return nil, ErrZeroBytes
 	// The UTF-16 decoder replaces invalid input with U+FFFD.
-	case !utf8.Valid(text), bytes.IndexByte(text, 0) >= 0, wide && bytes.ContainsRune(text, utf8.RuneError):
+	case !utf8.Valid(text), wide && bytes.ContainsRune(text, utf8.RuneError):
 		return nil, ErrNotText
 	}
 	return text, nil
 }
 
 // NewReader returns a reader that converts r, of any length, to UTF-8 without a byte order mark. UTF-8 input is passed
-// through unvalidated. NewReader blocks until the first bytes are available.
-func NewReader(r io.Reader) (io.Reader, error) {
-	text, _, err := open(r)
-	return text, err
+// through unvalidated.
+func NewReader(r io.Reader) io.Reader { return textlines.Decode(r, encoding.Nop) }
+
+// IsUTF16 reports whether a file begins with the byte order mark of UTF-16.
+func IsUTF16(start []byte) bool {
+	return bytes.HasPrefix(start, []byte("\xff\xfe")) || bytes.HasPrefix(start, []byte("\xfe\xff"))
 }
 
-const mark = "\ufeff"
-
-// open detects the encoding of r and returns a UTF-8 reader. wide is true for UTF-16.
-func open(r io.Reader) (text io.Reader, wide bool, err error) {
-	from := bufio.NewReader(r)
-	start, err := from.Peek(len(mark))
-	if err != nil && !errors.Is(err, io.EOF) {
-		return nil, false, err
+// CheckTableStart returns an error, which does not name the file, if the beginning of a text shows that it is no table.
+func CheckTableStart(text *bufio.Reader) error {
+	start, _ := text.Peek(512) // the next read meets the same error
+	switch {
+	case bytes.HasPrefix(start, []byte("PK\x03\x04")):
+		return errors.New("the file is a ZIP archive or an Excel workbook: unpack it, or save it as CSV UTF-8")
+	case bytes.IndexByte(start, 0) >= 0:
+		return fmt.Errorf("the file %w", ErrZeroBytes)
 	}
-	if string(start) == mark {
-		_, err := from.Discard(len(mark))
-		return from, false, err
-	}
-	order := unicode.BigEndian
-	switch textlines.Detect(start) {
-	case textlines.UTF8:
-		return from, false, nil
-	case textlines.UTF16LE:
-		order = unicode.LittleEndian
-	}
-	return transform.NewReader(from, unicode.UTF16(order, unicode.UseBOM).NewDecoder()), true, nil
+	return nil
 }
 
-// IsUTF16 reports whether a file that begins with start is in UTF-16.
-func IsUTF16(start []byte) bool { return textlines.Detect(start) != textlines.UTF8 }
-
-// ZipSignature begins a ZIP archive, and so also an Excel workbook.
-const ZipSignature = "PK\x03\x04"
+// FirstInvalidLine returns the number of the first line of a text that is not UTF-8, or 0 if there is none.
+func FirstInvalidLine(text io.Reader) (int64, error) {
+	lines := textlines.OpenUTF8(text)
+	for {
+		line, err := lines.Next()
+		switch {
+		case errors.Is(err, io.EOF):
+			return 0, nil
+		case err != nil:
+			return 0, err
+		case !utf8.Valid(line.Text):
+			return lines.Position().Line, nil
+		}
+	}
+}
 
 // Lines splits text into lines and trims the white space around each.
 func Lines(text []byte) []string {

@@ -15,6 +15,8 @@ import (
 	"golang.org/x/text/encoding/unicode"
 )
 
+const mark = "\ufeff"
+
 // encoded returns text in UTF-16, optionally with a byte order mark.
 func encoded(t testing.TB, order unicode.Endianness, marked bool, text string) string {
 	t.Helper()
@@ -34,15 +36,11 @@ func TestEveryEncodingIsTheSameText(t *testing.T) {
 	for name, saved := range map[string]string{
 		"UTF-8": text, "UTF-8 with a mark": mark + text,
 		"UTF-16LE with a mark": encoded(t, unicode.LittleEndian, true, text), "UTF-16BE with a mark": encoded(t, unicode.BigEndian, true, text),
-		"UTF-16LE": encoded(t, unicode.LittleEndian, false, text), "UTF-16BE": encoded(t, unicode.BigEndian, false, text),
 	} {
 		if got, err := ReadAll(strings.NewReader(saved)); err != nil || string(got) != text {
 			t.Errorf("%s: %q, %v", name, got, err)
 		}
-		stream, err := NewReader(iotest.OneByteReader(strings.NewReader(saved)))
-		if err != nil {
-			t.Fatal(name, err)
-		}
+		stream := NewReader(iotest.OneByteReader(strings.NewReader(saved)))
 		if got, err := io.ReadAll(stream); err != nil || string(got) != text {
 			t.Errorf("%s as a stream: %q, %v", name, got, err)
 		}
@@ -63,8 +61,9 @@ func TestBinaryInputIsRejected(t *testing.T) {
 		want  error
 	}{
 		"Windows-1252":              {"M\xfcller", ErrNotText},
-		"an archive":                {"PK\x03\x04\x00\x00", ErrNotText},
-		"UTF-32":                    {"\xff\xfe\x00\x00a\x00\x00\x00", ErrNotText},
+		"an archive":                {"PK\x03\x04\x00\x00", ErrZeroBytes},
+		"UTF-16 without a mark":     {encoded(t, unicode.LittleEndian, false, "text"), ErrZeroBytes},
+		"UTF-32":                    {"\xff\xfe\x00\x00a\x00\x00\x00", ErrZeroBytes},
 		"UTF-16 that was cut off":   {"\xff\xfea\x00b", ErrNotText},
 		"half a pair in UTF-16":     {"\xff\xfea\x00\x3d\xd8a\x00", ErrNotText},
 		"too long":                  {strings.Repeat("a", MaxBytes+1), ErrTooLarge},
@@ -87,6 +86,14 @@ func TestBinaryInputIsRejected(t *testing.T) {
 	}
 }
 
+func TestFirstInvalidLine(t *testing.T) {
+	for text, want := range map[string]int64{"": 0, "é\né": 0, "\xe9": 1, "é\r\n\r\n\xe9\n\xe9": 3, "a\r\xe9\r": 2, "a\n\xc3": 2} {
+		if got, err := FirstInvalidLine(iotest.OneByteReader(strings.NewReader(text))); got != want || err != nil {
+			t.Errorf("%q: line %d, %v", text, got, err)
+		}
+	}
+}
+
 func TestLines(t *testing.T) {
 	if got := Lines([]byte("a \r\n\tb b\u00a0\rc\n")); !slices.Equal(got, []string{"a", "b b", "c", ""}) {
 		t.Errorf("%q", got)
@@ -106,10 +113,7 @@ func FuzzReadAll(f *testing.F) {
 		if !utf8.Valid(text) || bytes.IndexByte(text, 0) >= 0 {
 			t.Fatalf("%q is no text", text)
 		}
-		stream, err := NewReader(bytes.NewReader(saved))
-		if err != nil {
-			t.Fatal(err)
-		}
+		stream := NewReader(bytes.NewReader(saved))
 		if again, err := io.ReadAll(stream); err != nil || !bytes.Equal(again, text) {
 			t.Fatalf("a stream has %q, %v; want %q", again, err, text)
 		}

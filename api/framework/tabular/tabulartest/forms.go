@@ -50,8 +50,6 @@ func savedForms() map[string][]form {
 		"mark on every line":    {replace("\n", "\n\ufeff"), surround("\ufeff", "")},
 		"UTF-16LE with tabs":    {tabs, windows, utf16(unicode.LittleEndian, unicode.UseBOM)},
 		"UTF-16BE":              {utf16(unicode.BigEndian, unicode.UseBOM)},
-		"UTF-16LE without mark": {utf16(unicode.LittleEndian, unicode.IgnoreBOM)},
-		"UTF-16BE without mark": {windows, utf16(unicode.BigEndian, unicode.IgnoreBOM)},
 		"semicolons":            {semicolons},
 		"tabs":                  {tabs},
 		"declared separator":    {semicolons, surround("sep=;\n", "")},
@@ -69,6 +67,38 @@ func savedForms() map[string][]form {
 		"NHS number exponents":  {cells(`9(\d{9})`, "9.${1}E+09")},
 		"typed postcodes":       {cells(`LS(\d+) (\d[A-Z]{2})`, "ls$1$2")},
 	}
+}
+
+// unmarkedForms returns the forms in UTF-16 without a byte order mark, which only a mailbox accepts.
+func unmarkedForms() map[string]form {
+	return map[string]form{
+		"UTF-16LE without mark": utf16(unicode.LittleEndian, unicode.IgnoreBOM),
+		"UTF-16BE without mark": utf16(unicode.BigEndian, unicode.IgnoreBOM),
+	}
+}
+
+// RunMailbox is like Run for a file that is sent to a mailbox, which may also be in UTF-16 without a byte order mark.
+func RunMailbox[T any](t *testing.T, table string, read func(file string) (T, error)) T {
+	t.Helper()
+	want := Run(t, table, read)
+	for name, save := range unmarkedForms() {
+		if got, err := read(save(table)); err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("%s: %+v, %v; want %+v", name, got, err, want)
+		}
+	}
+	return want
+}
+
+// RunCommand is like Run for the file of a command, which must name the cause when it rejects UTF-16 without a byte
+// order mark.
+func RunCommand[T any](t *testing.T, table string, read func(file string) (T, error)) T {
+	t.Helper()
+	for name, save := range unmarkedForms() {
+		if _, err := read(save(table)); err == nil || !strings.Contains(err.Error(), "without a byte order mark") {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+	return Run(t, table, read)
 }
 
 // Run checks that read returns the same result for every saved form of a table as for the table itself, and returns that
