@@ -27,7 +27,7 @@ func (e *Edge) isApplication(ctx context.Context, apiKey string) (bool, error) {
 	if e.config.Providers.CheckSandboxAddress != nil {
 		return true, nil
 	}
-	recent := cluster.Freshness{Level: cluster.Bounded, MaxAge: directory.MaxAge}
+	recent := cluster.Recent(directory.MaxAge)
 	_, found, err := registry.Registry{Cluster: e.cluster}.ReadApplication(ctx, apiKey, recent)
 	return found, err
 }

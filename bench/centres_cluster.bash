@@ -102,7 +102,7 @@ create_cluster() {
   state_bytes=$(du -sb "$first/state" | cut -f 1)
   rm -r archive
   set_links '[]'
-  start_all auto
+  start_all true
   for node in "${nodes[@]:1}"; do await "$node" admin "$first" cluster add "$node"; done
   began=$EPOCHREALTIME
   await "$first" is_replicated
@@ -121,7 +121,7 @@ open_cluster() {
   if [ ! -e "${prefix}certs" ]; then
     create_cluster "$population" >&2
   elif jq -e "contains($population)" "${prefix}set-up.json" >/dev/null 2>&1; then
-    start_all auto
+    start_all true
   else
     reject "the population in $PWD is incomplete, or is not $population: name another folder"
   fi

@@ -115,6 +115,8 @@ type Config struct {
 	// then need no round trip, but writes wait for every lease holder. It assumes bounded clock drift; see
 	// docs/operations/cluster.md.
 	ReadLeases bool
+	// Machine describes how the node can notice that a hypervisor has paused it. The zero value means that there is none.
+	Machine Machine
 	// DeclineLeases is the initial value of [Node.DeclineLeases].
 	DeclineLeases bool
 	// SpreadLeaders balances leaders over the data centres that write, whatever their distances. By default a cluster with

@@ -163,7 +163,7 @@ func (c *cutHolder) awaitConnection(node, peer int) {
 
 // check writes each subject through one node, and reads it through another as soon as the write is acknowledged.
 func (c *cutHolder) check(writer, holder int) {
-	isRecent := func(p lease.Promise) bool { return c.clocks[holder].Now().Sub(p.Asked) < lease.HolderDuration }
+	isRecent := func(p lease.Promise) bool { return c.clocks[holder].Now().Sub(p.Asked.Own) < lease.HolderDuration }
 	if !slices.ContainsFunc(c.replica(holder).Lease.Promises(), isRecent) {
 		c.t.Fatal("the lease is over, so the test shows nothing")
 	}

@@ -1,6 +1,8 @@
 package cluster
 
 import (
+	"time"
+
 	"vertebra/cluster/control"
 	"vertebra/cluster/datadir"
 	"vertebra/cluster/jobs"
@@ -23,6 +25,8 @@ type (
 	Freshness = shard.Freshness
 	// LogPosition is a position in one shard's log.
 	LogPosition = shard.LogPosition
+	// Machine describes how a node can notice that its machine was paused.
+	Machine = shard.Machine
 	// Position is the token that a client passes back to read its own writes.
 	Position = shard.Position
 	// RetryError is an error with a suggested retry delay.
@@ -137,6 +141,9 @@ const (
 	Bounded      = shard.Bounded
 	Positioned   = shard.Positioned
 )
+
+// Recent is [shard.Recent].
+func Recent(maxAge time.Duration) Freshness { return shard.Recent(maxAge) }
 
 // LeaseDuration is the maximum duration of a read lease.
 const LeaseDuration = lease.VoterDuration

@@ -105,6 +105,7 @@ func Start(starting context.Context, config Config) (_ *Node, err error) {
 	if config.Network != nil {
 		run(func() { refreshLoop(ctx, n.table, n.control.Connections.RefreshLiveness) })
 		run(func() { n.table.RenewLeases(ctx) })
+		run(func() { logClockFaults(ctx, n.table) })
 		run(func() { n.table.WatchLeaders(ctx) })
 		run(func() { n.replicas.tidyLoop(ctx, follow) })
 	}

@@ -92,6 +92,7 @@ func newHost(c *Config, disk shard.Disk, failed func(*shard.Replica, error)) *sh
 		ElectionTimeout: c.ElectionTimeout,
 		Limits:          c.RaftLimits,
 		ReadLeases:      c.Network != nil && c.ReadLeases,
+		Machine:         c.Machine,
 		Failed:          failed,
 	})
 }
@@ -157,7 +158,7 @@ func (n *Node) openReplica(s *shard.Shard) (*shard.Replica, error) {
 	return s.OpenReplica(n.jobs.Begin, nil)
 }
 
-// notices returns the problems from [Config.Notices] and those about deliveries, logs and diverged replicas.
+// notices returns the problems from [Config.Notices] and those about deliveries, logs, clocks and diverged replicas.
 func (n *Node) notices() (notices []placement.Problem) {
 	if n.config.Notices != nil {
 		notices = n.config.Notices()
@@ -165,7 +166,7 @@ func (n *Node) notices() (notices []placement.Problem) {
 	for _, text := range n.jobs.Backlogs.DeliveryNotes() {
 		notices = append(notices, placement.Problem{Severity: placement.Note, Text: text})
 	}
-	return slices.Concat(notices, n.logNotices(), n.dir.DivergedCopies())
+	return slices.Concat(notices, n.logNotices(), clockNotices(n.table), n.dir.DivergedCopies())
 }
 
 // logNotices returns a note for each reason why the node has given up the log for an absent member of some shards.

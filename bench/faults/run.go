@@ -30,7 +30,7 @@ type Config struct {
 	Centres int
 	// ElectionTimeout is passed to serve.
 	ElectionTimeout time.Duration
-	// If set, ReadLeases ("true", "false" or "auto") is passed to serve. Otherwise the environment or the default applies.
+	// If set, ReadLeases ("true" or "false") is passed to serve. Otherwise the environment or the default applies.
 	ReadLeases string
 	// Secure gives the nodes TLS and strict access. Their clients must then use Node.TLS, and sign in.
 	Secure bool `json:",omitempty"`

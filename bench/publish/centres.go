@@ -40,7 +40,7 @@ func (r *results) costs() string {
 		var phases []outcome.Phase
 		served := 0.0
 		for _, centre := range centres {
-			own := decode[outcome.Run](r, folder+"run-centres-auto-"+centre).Phases
+			own := decode[outcome.Run](r, folder+"run-centres-true-"+centre).Phases
 			phases = append(phases, own...)
 			served += throughput(total(own, anyOperation))
 		}

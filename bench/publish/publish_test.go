@@ -61,7 +61,7 @@ func TestRows(t *testing.T) {
 		{"writes", "peers-write-stream-512.json", `{"seconds":1,"results":[{"system":"vertebra","ops_per_s":1000},
 			{"system":"etcd","ops_per_s":2000,"p99_us":1500,"ops_per_batch":40}]}`,
 			"| batched | 512 | etcd | 2,000 | 1.50 | 40.0 | 0.50 |", ""},
-		{"reference", "reference/run-centres-auto-dc1.json", `{"phases":[{}]}`, "", "differ in their steps"},
+		{"reference", "reference/run-centres-true-dc1.json", `{"phases":[{}]}`, "", "differ in their steps"},
 		{"population", "population/run-large-reads-10.json", turn, "| read | 5,000 | 500 |", "read on the small node: 0"},
 		{"population", "population/run-large-reads-0.json", turn, "", "read on the large node: 0"},
 		{"distances", "distances.json", read + `"requests":1000}]}]}`, "| read in dc2, p50 / p99 | 2.00 / 30.0 |", ""},
@@ -97,7 +97,7 @@ func TestRows(t *testing.T) {
 		{"repair", "repair/repair.json", `[{"name":"a copy","seconds":2,"disk_bytes":4194304}]`, "| 4.00 | 2.00 MiB/s |", ""},
 		{"bare", "distances.json", `{"systems":[{"system":"A"},{"system":"PostgreSQL, standbys"}]}`,
 			"| times in ms | PostgreSQL, standbys |\n", ""},
-		{"costs", "new/run-centres-auto-dc1.json", `{"phases":[{"unsent":4}]}`, "| failed requests | 0 | 4 |", ""},
+		{"costs", "new/run-centres-true-dc1.json", `{"phases":[{"unsent":4}]}`, "| failed requests | 0 | 4 |", ""},
 	} {
 		r := newResults(fstest.MapFS{test.file: {Data: []byte(test.content)}})
 		got := r.tables()[test.table]
@@ -128,7 +128,7 @@ func TestReferenceSeparatesKindsAndRejectsUnsentRequests(t *testing.T) {
 		t.Fatal(err)
 	}
 	folder := fstest.MapFS{}
-	for _, name := range []string{"capacity", "auto-dc1", "auto-dc2", "auto-dc3"} {
+	for _, name := range []string{"capacity", "true-dc1", "true-dc2", "true-dc3"} {
 		folder["reference/run-centres-"+name+".json"] = &fstest.MapFile{Data: run}
 	}
 	r := newResults(folder)

@@ -12,7 +12,7 @@ import (
 // referenceSteps returns the phases of all data centres for each rate of the reference run.
 func (r *results) referenceSteps() (steps [][]outcome.Phase) {
 	for k, centre := range centres {
-		phases := decode[outcome.Run](r, "reference/run-centres-auto-"+centre).Phases
+		phases := decode[outcome.Run](r, "reference/run-centres-true-"+centre).Phases
 		if k == 0 {
 			steps = make([][]outcome.Phase, len(phases))
 		}

@@ -2,6 +2,7 @@ package control
 
 import (
 	"vertebra/cluster/placement"
+	"vertebra/cluster/shard"
 	"vertebra/cluster/shard/leasepolicy"
 )
 
@@ -11,7 +12,7 @@ func (g *Control) locality() *placement.Locality {
 		return &placement.Locality{Spread: true}
 	}
 	report := &placement.Locality{RoundTrips: g.Monitor.links.Distances(), Writes: map[string]float64{}}
-	report.DeclinesLeases = g.Host.ReadLeases.Declines()
+	report.DeclinesLeases = g.Host.ReadLeases.Declines() || g.Table.ClockFault() != shard.NoClockFault
 	report.LeaseRange = leasepolicy.MaxRoundTrip
 	now := g.Host.Clock.Base.Now()
 	for _, s := range g.Table.Shards() {

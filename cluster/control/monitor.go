@@ -115,7 +115,7 @@ func (m *Monitor) checkLinks() {
 		return
 	}
 	for _, s := range m.table.Shards() {
-		if r := s.Local(); r != nil && s.Follows("") && !r.Lease.IsValid() {
+		if r := s.Local(); r != nil && s.Follows("") && !r.Lease.SeemsValid() {
 			r.MarkStale()
 		}
 	}

@@ -51,7 +51,7 @@ func (j *jobs) withhold(ctx context.Context, deliveries []Delivery, reads *recen
 		return found, err
 	}
 	for _, d := range deliveries {
-		fresh = (shard.Freshness{Level: shard.Bounded, MaxAge: withheldAge})
+		fresh = shard.Recent(withheldAge)
 		if d.NeedsCheck {
 			fresh = shard.Freshness{}
 		}

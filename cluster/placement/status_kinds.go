@@ -61,6 +61,9 @@ const (
 	KindErasure Kind = "erasure"
 	// KindAuditArchive means that old audit entries cannot be archived or read.
 	KindAuditArchive Kind = "audit_archive"
+	// KindReadsNotLocal means that a node cannot rely on its clocks, so that its reads ask their leaders. It is always a
+	// note.
+	KindReadsNotLocal Kind = "reads_not_local"
 	// KindOther stands for the kind of a problem that has none: most notes, and the problems of an older node.
 	KindOther Kind = "other"
 )

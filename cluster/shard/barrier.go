@@ -5,10 +5,10 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"time"
 
 	"github.com/hashicorp/raft"
 
+	"vertebra/cluster/shard/lease"
 	"vertebra/consensus/quorum"
 )
 
@@ -31,7 +31,7 @@ var errUndecided = errors.New("cluster: the leader is not confirmed")
 // A barrier retries nothing; [Replica.ReadBarrier] does.
 type barrier struct {
 	host     *Host
-	began    time.Time
+	began    lease.Instant
 	members  []barrierMember
 	requests []*peerRequest
 	// If set, finished is called for each member as soon as it has a result.
@@ -66,7 +66,7 @@ type peerRequest struct {
 // confirmAll runs a barrier. It calls finished once for each replica, on the caller's goroutine, as soon as the result
 // is known. finished must not block.
 func (h *Host) confirmAll(ctx context.Context, replicas []*Replica, finished func(*Replica, readIndex, error)) {
-	b := barrier{host: h, began: h.Clock.Base.Now(), members: make([]barrierMember, len(replicas)), finished: finished}
+	b := barrier{host: h, began: h.pauses.now(), members: make([]barrierMember, len(replicas)), finished: finished}
 	for i, r := range replicas {
 		m := &b.members[i]
 		m.replica = r
@@ -82,7 +82,7 @@ func (h *Host) confirmAll(ctx context.Context, replicas []*Replica, finished fun
 // confirmOne runs a barrier for one follower and its presumed leader. If that is undecided, as during a change of
 // members, the leader performs the confirmation instead. The caller must cancel ctx eventually.
 func (h *Host) confirmOne(ctx context.Context, r *Replica, leader string) (readIndex, error) {
-	b := barrier{host: h, began: h.Clock.Base.Now(), members: []barrierMember{{replica: r}}}
+	b := barrier{host: h, began: h.pauses.now(), members: []barrierMember{{replica: r}}}
 	m := &b.members[0]
 	b.joinAsFollower(m, leader, r.Group().Membership.Configuration())
 	b.run(ctx)
@@ -218,7 +218,7 @@ func (b *barrier) decide(m *barrierMember) {
 	case decision == quorum.Confirmed && m.ownTerm == 0:
 		b.finish(m, followerReadIndex(r, m.report.Visible, b.began), nil)
 	case decision == quorum.Confirmed:
-		r.Group().Leadership.ObserveConfirmation(b.host.Clock.Base.Now().Sub(b.began))
+		r.Group().Leadership.ObserveConfirmation(b.host.Clock.Base.Now().Sub(b.began.Own))
 		at, err := leaderReadIndex(r, m.ownTerm, b.began)
 		b.finish(m, at, err)
 	}

@@ -26,6 +26,8 @@ type Freshness struct {
 	Level    Level
 	MaxAge   time.Duration
 	Position Position
+	// OwnClock measures MaxAge by the node's own clocks alone; see [Recent].
+	OwnClock bool
 	// Local is for a reader that needs this node's own state. It then gets a remote view only if no local replica serves.
 	Local bool
 	// If set, the reader needs only these tables of the control group, and always gets a local view.
@@ -33,6 +35,13 @@ type Freshness struct {
 
 	scope    scope
 	patience patience
+}
+
+// Recent returns the freshness of the node's own look-ups and jobs, which accept data up to maxAge old. The time for which
+// a hypervisor pauses the node does not count, so they stay local on every machine. A bound that a client has asked for
+// must not use it.
+func Recent(maxAge time.Duration) Freshness {
+	return Freshness{Level: Bounded, MaxAge: maxAge, OwnClock: true}
 }
 
 // patience says when a replica returns ErrNoReplica instead of waiting until it is fresh enough. The zero value
@@ -59,7 +68,7 @@ func (r *Replica) mayWait(f Freshness) bool {
 
 // isStranded reports whether the replica has no lease, and its leader is unknown or in doubt.
 func (r *Replica) isStranded() bool {
-	if r.Lease.IsValid() {
+	if r.Lease.SeemsValid() {
 		return false
 	}
 	leader, _ := r.Group().Leader()
@@ -69,7 +78,7 @@ func (r *Replica) isStranded() bool {
 // isLastResort reports whether the local replica is unlikely to satisfy f soon. Apart from a stranded one, that is one
 // whose polls fail, as while raft backs off from a follower that was unreachable.
 func (r *Replica) isLastResort(f Freshness) bool {
-	if _, recent := r.isRecent(f); recent || r.Lease.IsValid() {
+	if _, recent := r.isRecent(f, new(reliance)); recent || r.Lease.SeemsValid() {
 		return false
 	}
 	age, _ := r.Age()

@@ -42,6 +42,8 @@ type HostConfig struct {
 	Limits          consensus.Limits
 	// ReadLeases enables read leases.
 	ReadLeases bool
+	// Machine decides how leases and the age of replicas are measured.
+	Machine Machine
 	// Failed is called when a replica's raft group fails permanently.
 	Failed func(*Replica, error)
 }
@@ -82,6 +84,7 @@ type Host struct {
 	pulls     pulls
 	failed    func(*Replica, error)
 
+	pauses      pauseGuard
 	voter       voter
 	holderWatch holderWatch
 	// leaseWanted has capacity 1, and wakes [Table.RenewLeases].
@@ -121,6 +124,7 @@ func NewHost(ctx context.Context, c HostConfig) *Host {
 	})
 	h.rounds = roundBatcher{host: h, peers: map[string]*rounds{}}
 	h.refresher = refresher{host: h}
+	h.pauses = pauseGuard{clock: c.Clock, machine: c.Machine, timing: c.Machine.Timing()}
 	h.voter = voter{clock: c.Clock, shards: map[ShardID]*shardPromises{}}
 	h.holderWatch.host = h
 	h.leaseWanted = make(chan struct{}, 1)

@@ -43,32 +43,44 @@ func tenureOf(r *Replica) lease.Tenure {
 }
 
 // IsValid reports whether the replica has a lease that it may use.
-func (h *holder) IsValid() bool { return h.isValidOn(h.replica.Clock.Base.Now) }
-
-// isValidOn is like IsValid. It reads the clock at most once.
-func (h *holder) isValidOn(clock func() time.Time) bool {
-	held := h.held.Load()
-	if held == nil || h.replica.Host.ReadLeases.Declines() {
-		return false
-	}
-	log := leaseLog(h.replica)
-	return held.IsLease(raft.ServerID(h.replica.Server), log, clock())
+func (h *holder) IsValid() bool {
+	since, enough := h.since()
+	return enough && lease.Lasts(since, h.replica.Host.pauses.now())
 }
 
-// check reports whether the replica has a usable lease. If so, every write that was acknowledged before the call is
-// either visible locally or in the returned snapshot.
+// SeemsValid is like IsValid, but does not read the host's clock. It is for choices on which no result depends.
+func (h *holder) SeemsValid() bool {
+	since, enough := h.since()
+	return enough && lease.Lasts(since, lease.Instant{Own: h.replica.Clock.Base.Now()})
+}
+
+// since is [lease.Held.Since] for the replica. The caller must read the clocks afterwards.
+func (h *holder) since() (since *lease.Instant, enough bool) {
+	held := h.held.Load()
+	if held == nil || h.replica.Host.ReadLeases.Declines() {
+		return nil, false
+	}
+	return held.Since(raft.ServerID(h.replica.Server), leaseLog(h.replica))
+}
+
+// check reports whether the replica has a usable lease by the node's own clocks, and adds it to what a read relies on.
+// Once [pauseGuard.confirm] has accepted that, every write that was acknowledged before the call is either visible
+// locally or in the returned snapshot.
 //
 // The guarantee only has to hold at one instant during the request. It is therefore safe for the lease to expire, or
 // for the process to pause, before the state is read.
-func (h *holder) check() (ahead pending.Snapshot, valid bool) {
+func (h *holder) check(on *reliance) (ahead pending.Snapshot, valid bool) {
 	if h.pending == nil {
 		return ahead, false
 	}
 	r := h.replica
-	if !h.isValidOn(r.Shard.noteRead) {
-		h.request(r.Shard.noteRead())
+	since, enough := h.since()
+	now := r.Shard.noteRead()
+	if !enough || !lease.Lasts(since, lease.Instant{Own: now}) {
+		h.request(now)
 		return ahead, false
 	}
+	on.lease = lease.Earlier(on.lease, since)
 	if tenureOf(r).IsCurrent(r.Visible.Load()) {
 		return ahead, true // no replica is ahead of the leader
 	}
@@ -121,12 +133,15 @@ func (h *holder) wants(now time.Time) bool {
 	if !r.Host.ReadLeases.Wants(now) || !r.CaughtUp() || r.Group().CommitIndex() == 0 || !h.IsAllowed() {
 		return false
 	}
+	if !r.Host.pauses.covers(r) {
+		return false // the promises would not count, so writes would wait for them in vain
+	}
 	if r.Host.Relay(r.Shard.Leader()) != "" {
 		return false // no entry can reach the replica, so every write would wait until it loses its lease
 	}
 	age, known := r.Age()
 	isRecent := known && age < leasepolicy.MaxAge
-	return isRecent || h.IsValid()
+	return isRecent || h.SeemsValid()
 }
 
 // IsAllowed reports whether the members' settings let this replica hold a lease.

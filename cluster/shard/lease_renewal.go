@@ -14,10 +14,15 @@ import (
 func (t *Table) RenewLeases(ctx context.Context) {
 	h := t.Host
 	tick := OnTick(h.Clock.Base, Tick)
+	ticks := 0
 	for {
 		select {
 		case <-tick:
 			tick = OnTick(h.Clock.Base, Tick)
+			if h.pauses.timing == lease.SameKernel {
+				ticks++
+				t.findNeighbours(ticks%askAgainTicks == 0)
+			}
 			t.renewLeases(false)
 		case <-h.leaseWanted:
 			t.renewLeases(true)
@@ -29,6 +34,7 @@ func (t *Table) RenewLeases(ctx context.Context) {
 
 // renewLeases sends one request to each voter. If onlyNew is set, it leaves out the replicas that already renew.
 func (t *Table) renewLeases(onlyNew bool) {
+	now := t.Host.pauses.now()
 	byVoter := map[raft.ServerID][]*Replica{}
 	for _, s := range t.Shards() {
 		r := s.openReplica()
@@ -38,7 +44,7 @@ func (t *Table) renewLeases(onlyNew bool) {
 		if onlyNew && r.Lease.renewing.Load() {
 			continue
 		}
-		for _, voter := range r.Lease.beginRenewal() {
+		for _, voter := range r.Lease.beginRenewal(now) {
 			byVoter[voter] = append(byVoter[voter], r)
 		}
 	}
@@ -48,11 +54,10 @@ func (t *Table) renewLeases(onlyNew bool) {
 }
 
 // beginRenewal returns the voters that the replica should ask. It also updates the staleness bound of a leased replica,
-// so that bounded reads do not depend on the leader either.
-func (h *holder) beginRenewal() []raft.ServerID {
+// so that bounded reads do not depend on the leader either. now must have been read before the call.
+func (h *holder) beginRenewal(now lease.Instant) []raft.ServerID {
 	r := h.replica
-	now := r.Clock.Base.Now()
-	wants := h.wants(now)
+	wants := now.Host != lease.Unreadable && h.wants(now.Own)
 	h.renewing.Store(wants)
 	if !wants {
 		return nil
@@ -67,10 +72,12 @@ func (h *holder) beginRenewal() []raft.ServerID {
 		voters = append(voters, log.Members.EarlierVoters...)
 		slices.Sort(voters)
 	}
-	return slices.DeleteFunc(slices.Compact(voters), func(id raft.ServerID) bool { return string(id) == r.Server })
+	return slices.DeleteFunc(slices.Compact(voters), func(id raft.ServerID) bool {
+		return string(id) == r.Server || !r.Host.pauses.mayAsk(id)
+	})
 }
 
-// requestPromises asks one voter for a promise to each of the replicas.
+// requestPromises asks one voter for a promise to each of the replicas. Without replicas, it only finds the voter's place.
 func (h *Host) requestPromises(voter raft.ServerID, replicas []*Replica) {
 	ctx, cancel := context.WithTimeout(h.Background.Ctx, lease.HolderDuration)
 	defer cancel()
@@ -78,13 +85,16 @@ func (h *Host) requestPromises(voter raft.ServerID, replicas []*Replica) {
 	for i, r := range replicas {
 		ids[i] = r.ID
 	}
-	promise := lease.Promise{Voter: voter, Asked: h.Clock.Base.Now()}
+	promise := lease.Promise{Voter: voter, Asked: h.pauses.now()}
 	var floors []uint64
 	err := h.CallJSON(ctx, string(voter), CallPromise, ids, &floors)
 	if err != nil {
 		return // the other voters may suffice
 	}
-	for i, r := range replicas[:min(len(replicas), len(floors))] {
+	if len(floors) < len(replicas) || !h.pauses.mayCount(voter, floors[len(replicas):]) {
+		return
+	}
+	for i, r := range replicas {
 		promise.Floor = floors[i]
 		if promise.Floor != 0 {
 			r.Lease.take(promise)

@@ -76,7 +76,7 @@ func TestPromiseCountsFromItsRequest(t *testing.T) {
 		r := leadAway(t, (&leasingEnv{roundTrip: 100 * time.Millisecond}).newHost())
 		asked := time.Now()
 		r.Host.requestPromises("away", []*Replica{r})
-		if held := r.Lease.Promises(); len(held) != 1 || !held[0].Asked.Equal(asked) {
+		if held := r.Lease.Promises(); len(held) != 1 || !held[0].Asked.Own.Equal(asked) {
 			t.Errorf("got %+v for a request at %v", held, asked)
 		}
 	})
@@ -136,11 +136,11 @@ func TestLeasedReadWaitsForPendingEntries(t *testing.T) {
 		if create(ctx, r.Shard, "ann", "leeds") == nil {
 			t.Fatal("the write has not waited for the holder")
 		}
-		if ahead, valid := r.Lease.check(); !valid || !ahead.IsEmpty() {
+		if ahead, valid := r.Lease.check(new(reliance)); !valid || !ahead.IsEmpty() {
 			t.Error("the leader's own read waits")
 		}
 		check(t, r.Group().Close(t.Context()))
-		if ahead, valid := r.Lease.check(); !valid || ahead.ForSubject("ann") != r.FedIndex() {
+		if ahead, valid := r.Lease.check(new(reliance)); !valid || ahead.ForSubject("ann") != r.FedIndex() {
 			t.Errorf("the lease is valid: %v; a read waits for entry %d", valid, ahead.ForSubject("ann"))
 		}
 	})
@@ -204,7 +204,7 @@ func TestDecliningEndsALeaseAtOnce(t *testing.T) {
 		r := leadAway(t, new(leasingEnv).newHost())
 		for _, declines := range []bool{false, true} {
 			r.Host.ReadLeases.Decline(declines)
-			if _, valid := r.Lease.check(); valid == declines {
+			if _, valid := r.Lease.check(new(reliance)); valid == declines {
 				t.Errorf("the node declines: %v; it uses its lease: %v", declines, valid)
 			}
 		}

@@ -78,29 +78,39 @@ func (v *voter) promise(r *Replica, to raft.ServerID) (floor uint64, withdrawn b
 // of its disk, whose floors would be too low.
 func hasMetLeader(r *Replica) bool { return r.asFollower.freshAt.Load() != nil || r.Established() }
 
-// HandlePromise handles CallPromise. For each shard it returns a floor, or 0 for a refusal.
+// HandlePromise handles CallPromise. For each shard it returns a floor, or 0 for a refusal. The node's [Kernel] mark
+// follows, if it has one.
 func (t *Table) HandlePromise(from raft.ServerID, body []byte) ([]byte, error) {
 	return HandleJSON(body, func(ids []ShardID) ([]uint64, error) {
-		floors := make([]uint64, len(ids))
-		roundTrip, _ := t.Host.Peers.ShortestRoundTrip(string(from))
-		if !t.Host.ReadLeases.Honoured() || roundTrip > leasepolicy.MaxRoundTrip {
-			return floors, nil
-		}
-		// Its successor's first write would otherwise wait for an objection, and then for the promises made meanwhile.
-		if t.Host.failover.isDeposed(string(from)) {
-			return floors, nil
-		}
-		for i, id := range ids {
-			r := t.ShardByID(id).openReplica()
-			if r == nil || !hasMetLeader(r) {
-				continue
-			}
-			var withdrawn bool
-			floors[i], withdrawn = t.Host.voter.promise(r, from)
-			r.AsLeader.Gate.noteRequest(from, withdrawn)
+		floors := t.promiseEach(from, ids)
+		if kernel := t.Host.pauses.machine.Kernel; kernel != nil {
+			return append(floors, kernel.Mark()), nil
 		}
 		return floors, nil
 	})
+}
+
+// promiseEach makes a promise to a server for each of some shards, and returns their floors.
+func (t *Table) promiseEach(to raft.ServerID, ids []ShardID) []uint64 {
+	floors := make([]uint64, len(ids), len(ids)+1)
+	roundTrip, _ := t.Host.Peers.ShortestRoundTrip(string(to))
+	if !t.Host.ReadLeases.Honoured() || roundTrip > leasepolicy.MaxRoundTrip {
+		return floors
+	}
+	// Its successor's first write would otherwise wait for an objection, and then for the promises made meanwhile.
+	if t.Host.failover.isDeposed(string(to)) {
+		return floors
+	}
+	for i, id := range ids {
+		r := t.ShardByID(id).openReplica()
+		if r == nil || !hasMetLeader(r) {
+			continue
+		}
+		var withdrawn bool
+		floors[i], withdrawn = t.Host.voter.promise(r, to)
+		r.AsLeader.Gate.noteRequest(to, withdrawn)
+	}
+	return floors
 }
 
 // AppendHolders appends a group's holders to an acknowledgement. An empty name stands for unknown holders.

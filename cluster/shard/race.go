@@ -373,7 +373,7 @@ func (rc *race[T]) awaitsWrite(c *call[T]) bool {
 		return false
 	}
 	r := rc.shards[c.Shards[0]].Serving()
-	return r != nil && r.Lease.IsValid()
+	return r != nil && r.Lease.SeemsValid()
 }
 
 // isFinal reports whether a call's error ends its race. repeated means that the other replicas have been asked too.

@@ -49,7 +49,7 @@ func (r *Replica) ConfirmLeadership(ctx context.Context) (uint64, error) {
 func (r *Replica) confirmWithQuorum(ctx context.Context) (term uint64, err error) {
 	wait := beginWait(ctx, r, readtrace.Confirmation, "")
 	defer func() { wait.end(err) }()
-	asked := r.Clock.Base.Now()
+	asked := r.Host.pauses.now()
 	term, err = r.Group().Leadership.ConfirmLeadership(wait.ctx)
 	if err != nil {
 		return 0, fromConsensus(err)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"vertebra/cluster/shard/lease"
 	"vertebra/cluster/shard/readtrace"
 )
 
@@ -12,13 +13,13 @@ import (
 type readIndex struct {
 	replica *Replica
 	index   uint64
-	asked   time.Time
+	asked   lease.Instant
 	// term is the replica's term if it is the leader, and 0 otherwise.
 	term uint64
 }
 
 // leaderReadIndex returns the read index of a leader whose term a majority has confirmed.
-func leaderReadIndex(r *Replica, term uint64, asked time.Time) (readIndex, error) {
+func leaderReadIndex(r *Replica, term uint64, asked lease.Instant) (readIndex, error) {
 	index, leading := tenureOf(r).ReadIndex(term)
 	if !leading {
 		return readIndex{}, ErrNotLeader
@@ -27,7 +28,7 @@ func leaderReadIndex(r *Replica, term uint64, asked time.Time) (readIndex, error
 }
 
 // followerReadIndex returns the read index for a confirmed leader's visible index, which it announces to the replica.
-func followerReadIndex(r *Replica, visible uint64, asked time.Time) readIndex {
+func followerReadIndex(r *Replica, visible uint64, asked lease.Instant) readIndex {
 	r.Announce(visible)
 	return readIndex{replica: r, index: visible, asked: asked}
 }
@@ -41,7 +42,7 @@ func (at readIndex) tryReach() bool {
 	if at.index >= r.asFollower.goal.Load() {
 		r.asFollower.markFresh(at.asked)
 	}
-	r.Lease.request(at.asked)
+	r.Lease.request(at.asked.Own)
 	return true
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"vertebra/cluster/shard/indexer"
+	"vertebra/cluster/shard/lease"
 	"vertebra/consensus"
 	"vertebra/consensus/condlock"
 	"vertebra/consensus/pacing"
@@ -108,7 +109,7 @@ type asFollower struct {
 	// announced is the highest visible index received from a leader.
 	announced atomic.Uint64
 	// freshAt is the latest time whose acknowledged writes are all known to be visible locally, or nil.
-	freshAt atomic.Pointer[time.Time]
+	freshAt atomic.Pointer[lease.Instant]
 	// current means that the replica has caught up with its leader since it started or installed a snapshot. Until
 	// then, other replicas serve its reads.
 	current atomic.Bool
@@ -123,7 +124,7 @@ type asFollower struct {
 }
 
 // markFresh records that the replica has caught up with the leader's visible index as of the time asked.
-func (f *asFollower) markFresh(asked time.Time) {
+func (f *asFollower) markFresh(asked lease.Instant) {
 	if !f.current.Load() {
 		f.current.Store(true)
 	}
@@ -131,10 +132,10 @@ func (f *asFollower) markFresh(asked time.Time) {
 }
 
 // noteFreshAt advances freshAt. It ignores a gain of under a millisecond, so that most reads write no shared memory.
-func (f *asFollower) noteFreshAt(asked time.Time) {
+func (f *asFollower) noteFreshAt(asked lease.Instant) {
 	for {
 		have := f.freshAt.Load()
-		if have != nil && asked.Sub(*have) < time.Millisecond || f.freshAt.CompareAndSwap(have, new(asked)) {
+		if have != nil && asked.Own.Sub(have.Own) < time.Millisecond || f.freshAt.CompareAndSwap(have, new(asked)) {
 			return
 		}
 	}

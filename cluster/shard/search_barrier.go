@@ -3,6 +3,7 @@ package shard
 import (
 	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -22,6 +23,7 @@ func awaitAll(
 ) (oldest time.Duration, ahead []pending.Snapshot, err error) {
 	var waiting errgroup.Group
 	var unconfirmed []*Replica
+	var on reliance
 	ages := make([]time.Duration, len(in))
 	for i, r := range in {
 		if !r.hasReached(f.Position) {
@@ -32,10 +34,10 @@ func awaitAll(
 			continue
 		}
 		var recent bool
-		if ages[i], recent = r.isRecent(f); recent {
+		if ages[i], recent = r.isRecent(f, &on); recent {
 			continue
 		}
-		entries, leased := r.Lease.check()
+		entries, leased := r.Lease.check(&on)
 		if !leased && !r.mayWait(f) {
 			_ = waiting.Wait()
 			return 0, nil, ErrNoReplica
@@ -51,6 +53,17 @@ func awaitAll(
 			ahead[i] = entries
 		}
 		awaitLeased(ctx, r, f, need(entries), &waiting)
+	}
+	if len(in) > 0 {
+		var holds bool
+		oldest, holds = in[0].Host.pauses.confirm(on, f.MaxAge)
+		if !holds { // the machine was paused, which affects all its replicas
+			unconfirmed = in
+		}
+		if !holds && slices.ContainsFunc(in, func(r *Replica) bool { return !r.mayWait(f) }) {
+			_ = waiting.Wait()
+			return 0, nil, ErrNoReplica
+		}
 	}
 	err = confirmEach(ctx, unconfirmed)
 	if failed := waiting.Wait(); err != nil || failed != nil {

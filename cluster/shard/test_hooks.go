@@ -34,8 +34,14 @@ func (h *holder) Promises() lease.Held {
 	return nil
 }
 
-// ValidAt is like IsValid at a given time.
-func (h *holder) ValidAt(now time.Time) bool { return h.isValidOn(func() time.Time { return now }) }
+// ValidAt is like SeemsValid at a given time.
+func (h *holder) ValidAt(now time.Time) bool { return h.LastsAt(lease.Instant{Own: now}) }
+
+// LastsAt is like IsValid at a given reading of the clocks.
+func (h *holder) LastsAt(now lease.Instant) bool {
+	since, enough := h.since()
+	return enough && lease.Lasts(since, now)
+}
 
 // Renew asks the voters for promises at once, if the replica wants a lease.
 func (h *holder) Renew() { h.replica.Shard.table.renewLeases(false) }
@@ -64,14 +70,14 @@ func StallCopy(r *Replica) {
 }
 
 // MarkFresh makes it seem that the replica had caught up with its leader at the given time.
-func MarkFresh(r *Replica, at time.Time) { r.asFollower.markFresh(at) }
+func MarkFresh(r *Replica, at time.Time) { r.asFollower.markFresh(lease.Instant{Own: at}) }
 
 // CatchesUpAt reports whether the replica counts as having caught up if a poll that was sent at the given time returns
 // index. The time must be later than that of any real poll.
 func CatchesUpAt(r *Replica, index uint64, asked time.Time) bool {
-	followerReadIndex(r, index, asked).tryReach()
+	followerReadIndex(r, index, lease.Instant{Own: asked}).tryReach()
 	fresh := r.asFollower.freshAt.Load()
-	return fresh != nil && fresh.Equal(asked)
+	return fresh != nil && fresh.Own.Equal(asked)
 }
 
 // ProposeInTurn is like [Shard.Propose], for a transaction that holds a turn.

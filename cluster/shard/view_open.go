@@ -167,13 +167,20 @@ func (r *Replica) await(
 			return 0, ahead, ErrBadPosition
 		}
 	}
-	if age, ok := r.isRecent(f); ok {
-		return age, ahead, nil
+	var on reliance
+	age, recent := r.isRecent(f, &on)
+	leased := false
+	if !recent {
+		ahead, leased = r.Lease.check(&on)
 	}
-	if ahead, valid := r.Lease.check(); valid && r.Lease.awaitLogged(ctx, f, need(ahead)) {
+	hostAge, holds := r.Host.pauses.confirm(on, f.MaxAge)
+	if holds && recent {
+		return older(age, hostAge), ahead, nil
+	}
+	if holds && leased && r.Lease.awaitLogged(ctx, f, need(ahead)) {
 		return 0, ahead, nil
 	}
-	return 0, ahead, r.barrierFor(ctx, f)
+	return 0, pending.Snapshot{}, r.barrierFor(ctx, f)
 }
 
 // barrierFor runs a read barrier, if the read may wait for one.
@@ -190,26 +197,38 @@ func (r *Replica) hasReached(p Position) bool {
 	return at.Index == 0 || at.Index <= r.Visible.Load() && at.Generation <= r.State.Bounds().Generation
 }
 
-// isRecent reports whether f accepts the replica as it is, apart from its position, and returns the staleness bound.
-func (r *Replica) isRecent(f Freshness) (time.Duration, bool) {
-	switch f.Level {
-	case Positioned:
+// isRecent reports whether f accepts the replica as it is, apart from its position, and returns the staleness bound. It
+// uses the node's own clocks, and adds the replica's age to what a read relies on.
+func (r *Replica) isRecent(f Freshness, on *reliance) (time.Duration, bool) {
+	if f.Level == Positioned {
 		return AgeUnknown, true
-	case Bounded:
-		if age, known := r.Age(); known && age <= f.MaxAge {
-			return age, true
-		}
 	}
-	return 0, false
+	at := r.asFollower.freshAt.Load()
+	if f.Level != Bounded || at == nil {
+		return 0, false
+	}
+	age := lease.Elapsed(*at, lease.Instant{Own: r.Clock.Base.Now()})
+	if age > f.MaxAge {
+		return 0, false
+	}
+	if f.OwnClock {
+		return age, true
+	}
+	if !r.Host.pauses.covers(r) {
+		return 0, false
+	}
+	on.age = lease.Earlier(on.age, at)
+	return age, true
 }
 
-// Age returns an upper bound on the replica's staleness. It is unknown until the first successful poll.
+// Age returns how long ago the replica was known to be current, by the node's own clocks. It is unknown until the first
+// successful poll.
 func (r *Replica) Age() (age time.Duration, known bool) {
 	at := r.asFollower.freshAt.Load()
 	if at == nil {
 		return 0, false
 	}
-	return lease.Elapsed(*at, r.Clock.Base.Now()), true
+	return lease.Elapsed(*at, lease.Instant{Own: r.Clock.Base.Now()}), true
 }
 
 // View is like StateView but optimised for reading a few records.

@@ -8,7 +8,7 @@ import (
 	"unsafe"
 )
 
-// Clock is the clock of a simulated machine. It can be shifted and can run fast. The product reads its clock at every
+// Clock is the clock of a simulated machine. It can be shifted, run fast and stop. The product reads its clock at every
 // step, so a test can also use the clock to stall goroutines. It is safe for concurrent use.
 type Clock struct {
 	began  time.Time
@@ -20,6 +20,8 @@ type Clock struct {
 	// gained is the time that the clock had gained at the time since. From then on it gains the fraction fast.
 	gained, since time.Duration
 	fast          float64
+	// If set, stoppedAt is the time at which the clock stopped.
+	stoppedAt *time.Duration
 }
 
 // reading has the layout of time.Time. Times in a bubble have no monotonic reading, and package time cannot add one.
@@ -56,6 +58,9 @@ func (c *Clock) Now() time.Time {
 func (c *Clock) Peek() time.Time {
 	passed := time.Since(c.began)
 	c.mu.Lock()
+	if c.stoppedAt != nil {
+		passed = *c.stoppedAt
+	}
 	passed += c.gained + time.Duration(c.fast*float64(passed-c.since))
 	shown := c.began.Add(passed + c.ahead)
 	c.mu.Unlock()
@@ -87,6 +92,20 @@ func (c *Clock) RunFast(by float64) (restore func()) {
 		defer c.mu.Unlock()
 		gained := time.Duration(c.fast * float64(time.Since(c.began)-c.since))
 		c.gained, c.ahead, c.fast = c.gained+gained, c.ahead-gained, 0
+	}
+}
+
+// Stop stops both readings, as a hypervisor does when it pauses a machine. After resume they continue from where they
+// were. The clock must not be running fast.
+func (c *Clock) Stop() (resume func()) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.stoppedAt = new(time.Since(c.began))
+	return func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.gained -= time.Since(c.began) - *c.stoppedAt
+		c.stoppedAt = nil
 	}
 }
 

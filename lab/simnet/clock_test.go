@@ -40,3 +40,18 @@ func TestAFastClockGainsTime(t *testing.T) {
 		}
 	})
 }
+
+func TestAStoppedClockMissesTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := NewClock()
+		before, resume := c.Now(), c.Stop()
+		time.Sleep(time.Minute)
+		during := c.Now()
+		resume()
+		time.Sleep(time.Second)
+		after := c.Now()
+		if during.Sub(before) != 0 || after.Sub(before) != time.Second || after.Round(0).Sub(before.Round(0)) != time.Second {
+			t.Errorf("it read %v, then %v while stopped, and %v a second after resuming", before, during, after)
+		}
+	})
+}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"vertebra/cluster/shard"
+	"vertebra/cluster/shard/lease"
 	"vertebra/lab/simnet"
 )
 
@@ -60,7 +61,7 @@ func (in inspector) shard(replicas []*shard.Replica) {
 	for _, r := range replicas {
 		in.promises(r, replicas)
 		// A lease holder has every entry that is visible on any replica.
-		if r.Lease.ValidAt(peek(r)) {
+		if r.Lease.LastsAt(in.instantOf(r)) {
 			if has := max(r.Group().LastIndex(), r.FedIndex()); has < shown {
 				in.report("shown behind a lease", "shard %d shows %d, and %s holds a lease with %d", r.ID, shown, r.Server, has)
 			}
@@ -122,7 +123,7 @@ func (in inspector) promises(holder *shard.Replica, replicas []*shard.Replica) {
 				continue
 			}
 			kept := shard.PeekHolders(voter, peek(voter))
-			if !kept.Unknown && !isAmong(kept.Servers, holder.Server) && promise.ValidAt(peek(holder)) {
+			if !kept.Unknown && !isAmong(kept.Servers, holder.Server) && promise.ValidAt(in.instantOf(holder)) {
 				in.report("lease outlasts its promise", "shard %d: %s counts a promise that has ended at %s",
 					holder.ID, holder.Server, voter.Server)
 			}
@@ -132,6 +133,12 @@ func (in inspector) promises(holder *shard.Replica, replicas []*shard.Replica) {
 
 // peek reads a replica's clock without yielding.
 func peek(r *shard.Replica) time.Time { return r.Clock.Base.(*simnet.Clock).Peek() }
+
+// instantOf reads all the clocks of a replica's machine without yielding.
+func (in inspector) instantOf(r *shard.Replica) lease.Instant {
+	at := slices.IndexFunc(in.machines, func(m *machine) bool { return m.clock == r.Clock.Base })
+	return in.machines[at].instant()
+}
 
 // isAmong reports whether ids contains server.
 func isAmong[ID ~string](ids []ID, server string) bool { return slices.Contains(ids, ID(server)) }

@@ -25,6 +25,7 @@ type machine struct {
 	host      *simnet.Host
 	dir       string // on the real disk, this holds only the search index
 	clock     *simnet.Clock
+	hostClock hostClock
 	faultLock chan struct{} // a lock, held by the active fault
 	settings
 	// joins keeps the node from bootstrapping a cluster.

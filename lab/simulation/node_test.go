@@ -64,7 +64,7 @@ func (m *machine) run(ctx context.Context) error {
 		NodeID: m.name, DataCentre: s.centreOf(m.number), Dir: m.dir, FS: m.faultyDisk.FS, ExtraDirs: []string{accessFolder}, Network: network,
 		Shards: s.Shards, Voters: s.Voters, Grace: grace, ElectionTimeout: m.ElectionTimeout, ReadLeases: m.ReadLeases,
 		CacheBytes: 8 << 20, Logger: log, Clock: m.clock, OnFaultPoint: m.reachPoint, WrapArchive: m.wrapArchive,
-		MaxVersion: m.Knows, RaftLimits: limits,
+		MaxVersion: m.Knows, Machine: m.describe(), RaftLimits: limits,
 	})
 	config.Timers[alarmTable] = ring
 	node, err := cluster.Start(ctx, config)

@@ -40,6 +40,9 @@ type shape struct {
 	AuditSpeedup int `json:",omitempty"`
 	// Declines makes the nodes decline read leases at times.
 	Declines bool `json:",omitempty"`
+	// Virtual gives the machines hypervisors. Each can read its host's clock, unless WithoutHostClock has its number.
+	Virtual          bool  `json:",omitempty"`
+	WithoutHostClock []int `json:",omitempty"`
 	settings
 }
 
@@ -70,12 +73,14 @@ type planOptions struct {
 	lasts, calm time.Duration
 	// With storms there is hardly a quiet time between faults, and clients hurry at one fault in four. That finds more
 	// with the same CPU, and simulates less time.
-	storms, splits, backups, audit bool
+	storms, splits, backups, audit, pauses bool
 }
 
 // optionsFromFlags returns the options of the command line, with the given duration and storms.
 func optionsFromFlags(lasts time.Duration, storms bool) planOptions {
-	return planOptions{lasts: lasts, calm: *quiet, storms: storms, splits: *splits, backups: *backsUp, audit: *archivesAudit}
+	return planOptions{
+		lasts: lasts, calm: *quiet, storms: storms, splits: *splits, backups: *backsUp, audit: *archivesAudit, pauses: *pauses,
+	}
 }
 
 // drawPlan returns the plan of a seed under the options of the command line.
@@ -166,6 +171,9 @@ func (o planOptions) draw(seed uint64) plan {
 	}
 	addPoints(p)
 	p.addDirtyLinks()
+	if o.pauses {
+		p.addPauses()
+	}
 	if o.audit {
 		p.addAuditArchive()
 	}

@@ -35,6 +35,7 @@ var (
 	traced    = flag.Bool("trace", false, "the log has every event of the bus, and the nodes' debug lines")
 	judged    = flag.String("history", "", "a file with the history of a run, for TestJudgeHistory")
 
+	pauses        = flag.Bool("pauses", false, "the machines are virtual, and are paused; a campaign has that in one seed of four")
 	archivesAudit = flag.Bool("audit", false, "audit entries move to a failing archive; a campaign has that in one seed of four")
 )
 

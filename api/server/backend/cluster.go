@@ -160,7 +160,7 @@ func ReadStaleFirst[T any](
 		value, _, found, err = Read[T](v, key)
 		return err
 	}
-	err = WithView(ctx, c, key.Subject, cluster.Freshness{Level: cluster.Bounded, MaxAge: age}, read)
+	err = WithView(ctx, c, key.Subject, cluster.Recent(age), read)
 	if err == nil && !found {
 		err = WithView(ctx, c, key.Subject, cluster.Freshness{}, read)
 	}

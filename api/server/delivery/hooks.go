@@ -226,7 +226,7 @@ func (d *Deliverer) logHealth(id string, t hookAttempt) {
 // hookEnded reports whether a slightly stale read shows the webhook as deleted.
 func (d *Deliverer) hookEnded(id string) bool {
 	found := true
-	err := backend.WithView(context.Background(), d.Cluster, events.RegistrySubject, cluster.Freshness{Level: cluster.Bounded, MaxAge: followAge}, func(v backend.View) (err error) {
+	err := backend.WithView(context.Background(), d.Cluster, events.RegistrySubject, cluster.Recent(followAge), func(v backend.View) (err error) {
 		_, found, err = events.FindHook(v, id)
 		return err
 	})

@@ -153,7 +153,7 @@ const rightsAge = time.Second
 
 // getter returns the getFunc for that check.
 func (d *Deliverer) getter(ctx context.Context) getFunc {
-	recent := cluster.Freshness{Level: cluster.Bounded, MaxAge: rightsAge}
+	recent := cluster.Recent(rightsAge)
 	return func(key record.Key) (rec record.Record, err error) {
 		err = backend.WithView(ctx, d.Cluster, key.Subject, recent, func(v backend.View) (err error) {
 			rec, _, err = v.Get(key)
@@ -186,7 +186,7 @@ func (d *Deliverer) WithholdsMessage(ctx context.Context, m service.Message) (bo
 func (d *Deliverer) WithholdsSubscription(ctx context.Context, s events.Subscription) (withheld bool, err error) {
 	n := events.Notice{Subscribers: []events.Subscriber{s.Subscriber()}}
 	if s.Service == events.Messages {
-		recent := backend.ViewFunc(d.Cluster, cluster.Freshness{Level: cluster.Bounded, MaxAge: rightsAge})
+		recent := backend.ViewFunc(d.Cluster, cluster.Recent(rightsAge))
 		if n.Recipient, err = d.Post.Owner(ctx, recent, s.Mailbox()); err != nil {
 			return false, err
 		}

@@ -212,7 +212,7 @@ func (g *gateway) describeService(ctx context.Context, w http.ResponseWriter, r 
 		return
 	}
 	w.Header().Set(headerContentType, "text/plain")
-	fresh := cluster.Freshness{Level: cluster.Bounded, MaxAge: time.Second}
+	fresh := cluster.Recent(time.Second)
 	err := backend.ViewFunc(g.edge.cluster, fresh)(ctx, record.ControlPrefix, func(r record.Reader) error {
 		_, _, err := r.Get(record.Key{Subject: record.ControlPrefix, Table: record.PointerPermissions})
 		return err

@@ -20,7 +20,8 @@ func (e *Edge) mirrored(ctx context.Context, age time.Duration, fn func(record.R
 	if err != nil {
 		return err
 	}
-	recent := cluster.Freshness{Level: cluster.Bounded, MaxAge: age, Tables: slices.Collect(maps.Keys(earlier))}
+	recent := cluster.Recent(age)
+	recent.Tables = slices.Collect(maps.Keys(earlier))
 	return backend.WithView(ctx, e.cluster, subject, recent, func(v backend.View) error {
 		mirrors, err := e.mirrors(ctx) // a reload may have replaced them
 		if err != nil {

@@ -49,7 +49,7 @@ func (s *store) View(ctx context.Context, subject record.Subject, fn func(record
 // within returns the freshness of data that may be up to age old.
 func within(age time.Duration) cluster.Freshness {
 	if age > 0 {
-		return cluster.Freshness{Level: cluster.Bounded, MaxAge: age}
+		return cluster.Recent(age)
 	}
 	return cluster.Freshness{}
 }

@@ -144,7 +144,7 @@ func (s Store) revoked(ctx context.Context, c access.Caller, now time.Time) (boo
 	if cache == nil {
 		cache = &Cache{}
 	}
-	slot, freshness := &cache.current, cluster.Freshness{Level: cluster.Bounded, MaxAge: revocationCacheAge}
+	slot, freshness := &cache.current, cluster.Recent(revocationCacheAge)
 	if ctx.Value(staleReadKey{}) != nil {
 		slot, freshness = &cache.local, cluster.Freshness{Level: cluster.Positioned}
 	}

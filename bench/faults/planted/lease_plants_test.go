@@ -27,7 +27,7 @@ func leasePlants() []plant {
 			name: "a holder ignores its latest voters", leases: true,
 			edits: []edit{{
 				"cluster/shard/lease/held.go",
-				"return h.isMajority(", "return !log.Members.IsVisible(reached) || h.isMajority(",
+				"enough && earlierEnough", "earlierEnough",
 			}},
 			pkg: "./cluster/shard/lease", test: "^TestLease$",
 		},
@@ -111,7 +111,7 @@ func leasePlants() []plant {
 			name: "a promise counts from its response", leases: true,
 			edits: []edit{{
 				"cluster/shard/lease_renewal.go",
-				"promise.Floor = floors[i]", "promise.Floor, promise.Asked = floors[i], h.Clock.Base.Now()",
+				"promise.Floor = floors[i]", "promise.Floor, promise.Asked = floors[i], h.pauses.now()",
 			}},
 			pkg: "./cluster/shard", test: "^TestPromiseCountsFromItsRequest$",
 		},
@@ -134,6 +134,21 @@ func leasePlants() []plant {
 			name: "a declining node uses its lease", leases: true,
 			edits: []edit{{"cluster/shard/lease_holder.go", " || h.replica.Host.ReadLeases.Declines()", ""}},
 			pkg:   "./cluster/shard", test: "^TestDecliningEndsALeaseAtOnce$",
+		},
+		{
+			name: "a read ignores the host's clock", leases: true, pauses: true,
+			edits: []edit{{"cluster/shard/pauses.go", "g.timing != lease.HostClock || on == (reliance{})", "true"}},
+			pkg:   "./cluster", test: "^TestNoReadIsStaleAfterAPause$",
+		},
+		{
+			name: "a host clock that steps back ends no lease", leases: true, pauses: true,
+			edits: []edit{{"cluster/shard/lease/clock.go", "host < max(least, 0)", "host < max(least, 0) && false"}},
+			pkg:   "./cluster", test: "^TestNoReadIsStaleAfterAPause$",
+		},
+		{
+			name: "a virtual machine trusts its own clocks", leases: true, pauses: true,
+			edits: []edit{{"cluster/shard/lease/clock.go", "return SameKernel", "return OwnClocks"}},
+			pkg:   "./cluster", test: "^TestNoReadIsStaleAfterAPause$",
 		},
 	}
 }

@@ -27,6 +27,8 @@ type plant struct {
 	backups bool
 	// audit: the simulator looks for it in clusters that move audit entries to an archive.
 	audit bool
+	// pauses: the simulator looks for it on virtual machines that are paused.
+	pauses bool
 }
 
 // plants are the bugs.
@@ -195,7 +197,7 @@ func plants() []plant {
 		},
 		{
 			name:  "a bounded read takes any age",
-			edits: []edit{{"cluster/shard/view_open.go", "if age, known := r.Age(); known && age <= f.MaxAge {", "if age, known := r.Age(); known {"}},
+			edits: []edit{{"cluster/shard/view_open.go", "if age > f.MaxAge {", "if false {"}},
 			mix:   "pause", nodes: 3, during: 30 * time.Second,
 		},
 		{

@@ -25,6 +25,7 @@
 // majority of the earlier voters.
 //
 // Nothing here depends on who leads, so a lease survives elections. The only assumption is that no clock runs more than
-// 1.5 times as fast as that of a holder. It is always safe not to request, make or use a promise, and package
-// leasepolicy makes those choices. Package pending decides which entries of the holder's log a read must wait for.
+// 1.5 times as fast as that of a holder, and [Timing] keeps that true in a virtual machine. It is always safe not to
+// request, make or use a promise, and package leasepolicy makes those choices. Package pending decides which entries of
+// the holder's log a read must wait for.
 package lease

@@ -19,60 +19,82 @@ const (
 type Promise struct {
 	Voter raft.ServerID
 	// Asked is a time before the request was sent.
-	Asked time.Time
+	Asked Instant
 	Floor uint64
 }
 
 // ValidAt reports whether the promise has not ended at now.
-func (p Promise) ValidAt(now time.Time) bool { return Elapsed(p.Asked, now) < HolderDuration }
+func (p Promise) ValidAt(now Instant) bool { return Lasts(&p.Asked, now) }
 
-// Held has a replica's latest promise from each voter. It is immutable.
+// Held has a replica's latest promise from each voter, newest first. It is immutable.
 type Held []Promise
 
 // With returns h with a promise added, unless it has a later one from that voter.
 func (h Held) With(p Promise) Held {
 	next := append(make(Held, 0, len(h)+1), p)
 	for _, have := range h {
+		later := have.Asked.Own.After(p.Asked.Own)
 		switch {
-		case have.Voter == p.Voter && have.Asked.After(p.Asked):
+		case have.Voter == p.Voter && later:
 			return h
-		case have.Voter != p.Voter && have.ValidAt(p.Asked):
+		case have.Voter != p.Voter && (later || have.ValidAt(p.Asked)):
 			next = append(next, have)
 		}
 	}
+	slices.SortFunc(next, func(a, b Promise) int { return b.Asked.Own.Compare(a.Asked.Own) })
 	return next
 }
 
 // IsLease reports whether the replica on the server self had a lease when its members were read. The caller must obtain
 // h, log and now in that order.
-func (h Held) IsLease(self raft.ServerID, log Log, now time.Time) bool {
-	reached := log.Reached()
-	if reached < log.Erased { // a leader may still count what the erased replica acknowledged
-		return false
-	}
-	if !log.Members.IsVisible(reached) && !h.isMajority(log.Members.EarlierVoters, self, reached, now) {
-		return false
-	}
-	return h.isMajority(log.Members.Voters, self, reached, now)
+func (h Held) IsLease(self raft.ServerID, log Log, now Instant) bool {
+	since, enough := h.Since(self, log)
+	return enough && Lasts(since, now)
 }
 
-func (h Held) isMajority(voters []raft.ServerID, self raft.ServerID, reached uint64, now time.Time) bool {
+// Since reports whether the replica on the server self has enough promises for a lease, whatever their age. If so, it
+// returns when the oldest of those that it needs was requested, or nil for a sole voter, which needs none.
+//
+// The leases of several replicas all last if the earliest of these times does, so one reading of the clocks serves them.
+func (h Held) Since(self raft.ServerID, log Log) (since *Instant, enough bool) {
+	reached := log.Reached()
+	if reached < log.Erased { // a leader may still count what the erased replica acknowledged
+		return nil, false
+	}
+	since, enough = h.majority(log.Members.Voters, self, reached)
+	if log.Members.IsVisible(reached) {
+		return since, enough
+	}
+	earlierSince, earlierEnough := h.majority(log.Members.EarlierVoters, self, reached)
+	return Earlier(since, earlierSince), enough && earlierEnough
+}
+
+// majority is like Since for one set of voters.
+func (h Held) majority(voters []raft.ServerID, self raft.ServerID, reached uint64) (since *Instant, enough bool) {
 	missing := len(voters)/2 + 1
 	if slices.Contains(voters, self) {
 		missing--
 	}
-	for _, p := range h {
-		if missing > 0 && p.Floor <= reached && slices.Contains(voters, p.Voter) && p.ValidAt(now) {
+	for i := 0; i < len(h) && missing > 0; i++ {
+		if p := &h[i]; p.Floor <= reached && slices.Contains(voters, p.Voter) {
+			since = &p.Asked
 			missing--
 		}
 	}
-	return missing == 0
+	return since, missing == 0
 }
 
-// Elapsed returns the larger of the monotonic and wall-clock intervals between two readings. Either alone can be too
-// small: the monotonic clock stops during suspend, and the wall clock can be set back.
-func Elapsed(from, to time.Time) time.Duration {
-	return max(to.Sub(from), to.Round(0).Sub(from.Round(0)))
+// Lasts reports whether a lease has not ended at now, given the result of [Held.Since].
+func Lasts(since *Instant, now Instant) bool {
+	return since == nil || Elapsed(*since, now) < HolderDuration
+}
+
+// Earlier returns the earlier of two readings, ignoring one that is nil.
+func Earlier(a, b *Instant) *Instant {
+	if a == nil || b != nil && b.Own.Before(a.Own) {
+		return b
+	}
+	return a
 }
 
 // Tenure is a replica's state of leadership.

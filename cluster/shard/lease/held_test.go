@@ -8,8 +8,8 @@ import (
 // A lease expires across a suspend, which only the wall clock shows, and even if the wall clock is set back.
 func TestLeaseExpiry(t *testing.T) {
 	asked := time.Now()
-	h := Promise{Asked: asked}
-	asleep := Promise{Asked: asked.Round(0).Add(-time.Minute)} // without a monotonic reading, the wall clock counts
+	h := Promise{Asked: Instant{Own: asked}}
+	asleep := Promise{Asked: Instant{Own: asked.Round(0).Add(-time.Minute)}} // without a monotonic reading, the wall clock counts
 	for name, test := range map[string]struct {
 		lease Promise
 		at    time.Time
@@ -20,7 +20,7 @@ func TestLeaseExpiry(t *testing.T) {
 		"over":        {h, asked.Add(HolderDuration), false},
 		"after sleep": {asleep, asked, false},
 	} {
-		if test.lease.ValidAt(test.at) != test.lasts {
+		if test.lease.ValidAt(Instant{Own: test.at}) != test.lasts {
 			t.Errorf("%s: lasts is %v", name, !test.lasts)
 		}
 	}
@@ -58,12 +58,12 @@ func TestLease(t *testing.T) {
 		}
 		var held Held
 		for _, voter := range ids(test.promisers) {
-			held = held.With(Promise{voter, at(0), 10})
+			held = held.With(Promise{voter, instant(0), 10})
 		}
-		if held.IsLease("a", log, at(319)) != test.want {
+		if held.IsLease("a", log, instant(319)) != test.want {
 			t.Errorf("%s: want %v", name, test.want)
 		}
-		if test.voters != "a" && held.IsLease("a", log, at(320)) {
+		if test.voters != "a" && held.IsLease("a", log, instant(320)) {
 			t.Errorf("%s: the lease outlasts its promises", name)
 		}
 	}
@@ -74,8 +74,8 @@ func changedFrom(voters string, index uint64) func(*Log) {
 }
 
 func TestLateResponseShortensNoLease(t *testing.T) {
-	held := Held{}.With(Promise{"b", at(125), 1}).With(Promise{"b", at(0), 1}).With(Promise{"c", at(0), 1})
-	if !held.IsLease("a", logOf("abc", 10), at(400)) {
+	held := Held{}.With(Promise{"b", instant(125), 1}).With(Promise{"b", instant(0), 1}).With(Promise{"c", instant(0), 1})
+	if !held.IsLease("a", logOf("abc", 10), instant(400)) {
 		t.Errorf("%+v is no lease", held)
 	}
 }

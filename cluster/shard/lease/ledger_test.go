@@ -9,6 +9,8 @@ import (
 
 func at(ms int) time.Time { return time.UnixMilli(int64(1e6 + ms)) }
 
+func instant(ms int) Instant { return Instant{Own: at(ms)} }
+
 // ids returns a server for each letter.
 func ids(letters string) (servers []raft.ServerID) {
 	for _, letter := range letters {

@@ -176,7 +176,7 @@ func (m *model) advance(n *modelNode) {
 }
 
 func (m *model) renew(n, voter *modelNode) {
-	asked := m.now(n)
+	asked := Instant{Own: m.now(n)}
 	m.send(n, voter, func() {
 		floor, _ := voter.promises.Make(n.id, voter.log(), m.now(voter))
 		m.send(voter, n, func() { n.held = n.held.With(Promise{voter.id, asked, floor}) })
@@ -218,7 +218,7 @@ func TestHoldersHaveEveryVisibleEntry(t *testing.T) {
 		for step := range steps {
 			m.step()
 			for _, n := range m.nodes {
-				if !n.held.IsLease(n.id, n.log(), m.now(n)) {
+				if !n.held.IsLease(n.id, n.log(), Instant{Own: m.now(n)}) {
 					continue
 				}
 				leases++

@@ -75,7 +75,7 @@ Exit status: 0 success, 1 error, 2 invalid usage.`,
 	flags.StringSlice("compare", []string{"shards", "nodes"}, "comparisons to run: shards, nodes or both")
 	flags.IntSlice("nodes", []int{3, 12}, "numbers of nodes")
 	flags.IntSlice("shards", []int{6, 96}, "numbers of data shards")
-	flags.StringSlice("read-leases", []string{"true", "false"}, "values of the nodes' --read-leases: true, false or auto")
+	flags.StringSlice("read-leases", []string{"true", "false"}, "values of the nodes' --read-leases: true or false")
 	flags.StringSlice("workload", []string{"reads", "trace-exact", "compare-and-set"}, "workloads to run")
 	flags.Int("people", 500, "number of patients on each side")
 	flags.Int("years", 0, cli.YearsUsage)
@@ -120,7 +120,7 @@ func (s *capacitySettings) capacity() (harness.Capacity, error) {
 		f.Check(len(values) > 0 && !slices.ContainsFunc(values, unknown), name, "must list one or more of %q", known)
 	}
 	among("compare", s.Compare, "shards", "nodes")
-	among("read-leases", s.Leases, "true", "false", "auto")
+	among("read-leases", s.Leases, "true", "false")
 	between("nodes", 3, cli.MaxBootstrapNodes, s.Nodes...)
 	between("shards", 1, maxMeasuredShards, s.Shards...)
 	between("people", 16, cli.MaxPatients, s.People)

@@ -88,7 +88,7 @@ type scenarioSettings struct {
 	Kill          bool          `koanf:"kill"`
 	Single        bool          `koanf:"single"`
 	Settle        time.Duration `koanf:"settle"`
-	Leases        cli.LeaseMode `koanf:"read-leases"`
+	Leases        bool          `koanf:"read-leases"`
 	For           time.Duration `koanf:"for"`
 	Think         time.Duration `koanf:"think"`
 	Steady        time.Duration `koanf:"steady"`

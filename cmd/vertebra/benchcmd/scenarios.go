@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -64,7 +65,7 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 a run failed or is void.`,
 			flags: func(f *pflag.FlagSet) {
 				f.Duration("for", time.Minute, "how long each run lasts")
 				f.String("mix", "all", "faults: "+strings.Join(faultlab.Mixes(), ", "))
-				cli.AddLeaseFlag(f, "whether the nodes use read leases: true, false or auto")
+				f.Bool("read-leases", true, "whether the nodes use read leases")
 				f.String("old-binary", "", "older binary that bootstraps the cluster, which is upgraded before the run")
 				f.Float64("min-load", 50, "minimum completed operations per second for a valid run")
 			},
@@ -386,7 +387,7 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 a pointer was not found.`,
 
 // runFaults performs the fault runs, printing and saving each result as it completes.
 func (p *benchProgram) runFaults(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Report, error) {
-	c.Duration, c.Mix, c.Clients, c.MinimumLoad, c.ReadLeases = s.For, s.Mix, s.Clients, s.MinLoad, s.Leases.Chosen()
+	c.Duration, c.Mix, c.Clients, c.MinimumLoad, c.ReadLeases = s.For, s.Mix, s.Clients, s.MinLoad, strconv.FormatBool(s.Leases)
 	c.Upgraded = s.OldBinary
 	if c.Writes = s.Writes; c.Writes > 0 {
 		// Spread the writes over more patients, because a long history is slow to check.

@@ -48,13 +48,7 @@ func MergeSettings(flags *pflag.FlagSet, environ []string, into any) (unknown []
 		return nil, err
 	}
 	k := koanf.New(".")
-	valueOf := func(flag *pflag.Flag) (string, any) {
-		if kindOf(flag) == "mode" {
-			return flag.Name, flag.Value.String()
-		}
-		return flag.Name, posflag.FlagVal(flags, flag)
-	}
-	if err := k.Load(posflag.ProviderWithFlag(flags, ".", k, valueOf), nil); err != nil {
+	if err := k.Load(posflag.Provider(flags, ".", k), nil); err != nil {
 		return nil, fmt.Errorf("flags: %w", err)
 	}
 	if err := k.Unmarshal("", into); err != nil {
@@ -84,12 +78,12 @@ func (g rawSetting) set(flag *pflag.Flag) error {
 		case isList:
 		case g.list:
 			return refuse("is a list, but must be a single value")
-		case text == "" && kindOf(flag) != "string":
+		case text == "" && flag.Value.Type() != "string":
 			return nil
 		default:
-			if err := flag.Value.Set(decimal(kindOf(flag), text)); err != nil {
-				hints := map[string]string{"duration": " such as 90s or 24h", "bool": ": true or false", "mode": ": true, false or auto"}
-				return refuse("%q is not a valid %s%s", text, kindOf(flag), hints[kindOf(flag)])
+			if err := flag.Value.Set(decimal(flag.Value.Type(), text)); err != nil {
+				hints := map[string]string{"duration": " such as 90s or 24h", "bool": ": true or false"}
+				return refuse("%q is not a valid %s%s", text, flag.Value.Type(), hints[flag.Value.Type()])
 			}
 		}
 	}
@@ -242,7 +236,7 @@ func (v decimalValue) Set(text string) error { return v.Value.Set(decimal(v.Type
 func UseDecimalFlags(cmd *cobra.Command) {
 	for _, flags := range []*pflag.FlagSet{cmd.Flags(), cmd.PersistentFlags()} {
 		flags.VisitAll(func(flag *pflag.Flag) {
-			switch kindOf(flag) {
+			switch flag.Value.Type() {
 			case "int", "int64", "uint64":
 				flag.Value = decimalValue{flag.Value}
 			}

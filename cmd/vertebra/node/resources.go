@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"vertebra/api/server/edge"
+	"vertebra/cluster"
 	"vertebra/cmd/vertebra/cli"
 	"vertebra/cmd/vertebra/machine"
 )
@@ -18,6 +19,7 @@ type resources struct {
 	memory   machine.Budget
 	cores    int
 	coreWait func() func() time.Duration
+	machine  cluster.Machine
 }
 
 // limits returns the limits of the API server that depend on the memory budget.
@@ -41,6 +43,8 @@ func StartSole(ctx context.Context, s Settings, with Deps) (*Running, error) {
 	if !s.Sandbox {
 		with.Log.Info("resources", "cores", s.resources.cores, "memory_mib", budget.Total>>20, "cache_mib", budget.Cache>>20,
 			"memtable_mib", budget.MemTable>>20, "go_mib", budget.Go>>20)
+		// The nodes of a sandbox share a process, so they always pause together.
+		s.resources.machine = describeMachine(s.ClocksCountPauses, with.Log)
 	}
 	go budget.LimitResident(context.WithoutCancel(ctx)) // lasts as long as the process, like the other settings
 	return Start(ctx, s, with)

@@ -91,7 +91,9 @@ type Settings struct {
 	// Memory is the node's memory budget, such as 8GiB. If it is empty, the budget is detected.
 	Memory string `koanf:"memory"`
 	// ReadLeases should be the same on every node; see cluster.Config.
-	ReadLeases cli.LeaseMode `koanf:"read-leases"`
+	ReadLeases bool `koanf:"read-leases"`
+	// ClocksCountPauses is cluster.Machine.CountsPauses.
+	ClocksCountPauses bool `koanf:"clocks-count-pauses"`
 	// DeclineLeases is cluster.Config.DeclineLeases.
 	DeclineLeases bool `koanf:"decline-leases"`
 	// SpreadLeaders is cluster.Config.SpreadLeaders.

@@ -67,6 +67,8 @@ file.`,
 	flags.StringSlice("public-url", nil, "base URL that clients use to reach this node; repeatable")
 	flags.StringSlice("trusted-balancer", nil,
 		"IP address or network of a load balancer whose X-Forwarded-For names the client in the audit log; repeatable")
+	flags.Bool("clocks-count-pauses", false,
+		"state that this virtual machine's clocks keep running while it is paused or migrated, so that reads may rely on them")
 	flags.String("wan", "", "testing only: file of simulated network delays and partitions")
 	flags.String("lab-disk", "", "testing only: file of simulated disk faults")
 	flags.Bool("lab-history", false, "testing only: accept invented accesses in the audit log")
@@ -152,8 +154,7 @@ func addNodeFlags(flags *pflag.FlagSet, access string) {
 	flags.Float64("bulk-share", background.DefaultShare, "fraction of the CPU cores for background work while the node is serving requests")
 	flags.Int("copy-rate", 32, "limit in MiB per second for snapshot transfers, backups, splits and backfills together")
 	flags.String("memory", "", "memory budget, such as 8GiB (default 90% of the cgroup limit or of the machine's memory)")
-	cli.AddLeaseFlag(flags, "serve linearizable reads locally, at the cost of writes waiting for every lease holder: "+
-		"true or false; auto means true")
+	flags.Bool("read-leases", true, "serve linearizable reads locally, at the cost of writes waiting for every lease holder")
 	flags.Bool("decline-leases", false, "hold no read lease on this node: its reads ask the leader, and writes do not wait for it")
 	flags.Bool("spread-leaders", false, "spread leaders over the data centres that write, even if writes are faster from one of them")
 	flags.Bool("hold-version", false, "after an upgrade, store only what the previous release can read, until vertebra cluster finalise")

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"vertebra/cluster"
-	"vertebra/cmd/vertebra/cli"
 	"vertebra/cmd/vertebra/cmdtest"
 	"vertebra/cmd/vertebra/node"
 )
@@ -156,10 +155,10 @@ func TestSettingsParsing(t *testing.T) {
 		{"shards: 6.7", "VERTEBRA_SHARDS=6.7", nil},
 		{"replicas: 3e0", "VERTEBRA_REPLICAS=three", nil},
 		{"read-leases: 2", "VERTEBRA_READ_LEASES=on", nil},
-		{"read-leases:", "VERTEBRA_READ_LEASES=", func(s node.Settings) bool { return s.ReadLeases == cli.LeasesAuto }},
-		{"read-leases: Auto", "VERTEBRA_READ_LEASES=AUTO", func(s node.Settings) bool { return s.ReadLeases == cli.LeasesAuto }},
-		{"read-leases: True", "VERTEBRA_READ_LEASES=1", func(s node.Settings) bool { return s.ReadLeases == cli.LeasesAlways }},
-		{"read-leases: false", "VERTEBRA_READ_LEASES=0", func(s node.Settings) bool { return !s.ReadLeases.Enabled() }},
+		{"read-leases:", "VERTEBRA_READ_LEASES=", func(s node.Settings) bool { return s.ReadLeases }},
+		{"read-leases: Auto", "VERTEBRA_READ_LEASES=AUTO", nil},
+		{"read-leases: True", "VERTEBRA_READ_LEASES=1", func(s node.Settings) bool { return s.ReadLeases }},
+		{"read-leases: false", "VERTEBRA_READ_LEASES=0", func(s node.Settings) bool { return !s.ReadLeases }},
 		{"audit: off", "VERTEBRA_AUDIT=no", nil},
 		{"public-url: http://a, http://b", "", nil},
 		{"public-url: ['http://a, http://b']", "", nil},

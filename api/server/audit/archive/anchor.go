@@ -49,7 +49,7 @@ func secretKey() record.Key {
 // Secret returns the cluster's audit secret, from which other keys derive too. It never changes, so a stale replica can
 // supply it to a node that is cut off.
 func Secret(ctx context.Context, c backend.Cluster, random io.Reader) (known []byte, err error) {
-	view := backend.ViewFunc(c, cluster.Freshness{Level: cluster.Bounded, MaxAge: 24 * time.Hour})
+	view := backend.ViewFunc(c, cluster.Recent(24 * time.Hour))
 	err = view(ctx, secretKey().Subject, func(r record.Reader) error {
 		rec, _, err := r.Get(secretKey())
 		known = bytes.Clone(rec.Body)

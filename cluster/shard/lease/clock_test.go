@@ -1,0 +1,73 @@
+package lease
+
+import (
+	"testing"
+	"time"
+)
+
+func TestElapsedCountsPauses(t *testing.T) {
+	const epoch, ms = time.Hour, time.Millisecond
+	from := Instant{Own: at(0), Host: epoch}
+	for name, test := range map[string]struct {
+		from, to Instant
+		want     time.Duration
+	}{
+		"no host clock":              {instant(0), instant(100), 100 * ms},
+		"the host's is not read":     {from, instant(100), 100 * ms},
+		"all agree":                  {from, Instant{at(100), epoch + 100*ms}, 100 * ms},
+		"a pause":                    {from, Instant{at(100), epoch + 2100*ms}, 2100 * ms},
+		"the host's is slow":         {from, Instant{at(300), epoch + 200*ms}, 300 * ms},
+		"a step to before the start": {from, Instant{at(1), epoch - ms}, Forever},
+		"a shorter step":             {from, Instant{at(300), epoch + 100*ms}, Forever},
+		"an error now":               {from, Instant{at(100), Unreadable}, Forever},
+		"an error at the start":      {Instant{at(0), Unreadable}, Instant{at(100), epoch}, Forever},
+		"no reading at the start":    {instant(0), Instant{at(100), epoch}, Forever},
+	} {
+		if got := Elapsed(test.from, test.to); got != test.want {
+			t.Errorf("%s: got %v, want %v", name, got, test.want)
+		}
+	}
+}
+
+func TestTimingOfAMachine(t *testing.T) {
+	for _, test := range []struct {
+		virtual, hasHostClock, countsPauses bool
+		want                                Timing
+	}{
+		{false, false, false, OwnClocks},
+		{false, true, false, HostClock},
+		{true, true, false, HostClock},
+		{true, true, true, HostClock},
+		{true, false, true, OwnClocks},
+		{true, false, false, SameKernel},
+	} {
+		if got := ChooseTiming(test.virtual, test.hasHostClock, test.countsPauses); got != test.want {
+			t.Errorf("%+v: got %v", test, got)
+		}
+	}
+}
+
+func TestMajorityOnAKernel(t *testing.T) {
+	for _, test := range []struct {
+		voters, others string // besides the server a
+		want           bool
+	}{
+		{"a", "", true}, {"abc", "", false}, {"abc", "c", true}, {"abc", "d", false}, {"abcd", "b", false},
+		{"bcd", "b", false}, {"bcd", "bc", true}, {"", "b", false},
+	} {
+		if (Members{Voters: ids(test.voters)}).HasMajority("a", ids(test.others)) != test.want {
+			t.Errorf("%+v", test)
+		}
+	}
+}
+
+// A lease lasts as long as the newest promises that make a majority, in whichever order they arrived.
+func TestLeaseBeginsWithItsOldestNeededPromise(t *testing.T) {
+	held := Held{}.With(Promise{"c", instant(200), 1}).With(Promise{"b", instant(0), 1}).With(Promise{"d", instant(100), 1})
+	for voters, want := range map[string]int{"abc": 200, "abde": 0, "abcde": 100} {
+		since, enough := held.Since("a", logOf(voters, 10))
+		if !enough || *since != instant(want) {
+			t.Errorf("%s: got %v, %v", voters, since, enough)
+		}
+	}
+}
