@@ -268,6 +268,9 @@ func TestReadsOverGRPCAskForTheirAge(t *testing.T) {
 	if err != nil || responses[0].age != 2*time.Second || responses[0].version != 1 {
 		t.Errorf("age %v and version %d, %v", responses[0].age, responses[0].version, err)
 	}
+	if asked := node.asked.Get("vertebra-max-age"); !slices.Equal(asked, []string{"5"}) {
+		t.Errorf("the read asks for an age of %q", asked)
+	}
 	if asked := node.asked.Get("cache-control"); !slices.Equal(asked, []string{"max-age=5"}) {
 		t.Errorf("asked for %q", asked)
 	}

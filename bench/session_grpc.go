@@ -3,6 +3,7 @@ package bench
 import (
 	"context"
 	"net/http"
+	"strconv"
 	"time"
 
 	"github.com/google/uuid"
@@ -22,7 +23,9 @@ type fhirSession struct {
 func (s *fhirSession) read(ctx context.Context, q readRequest) ([]patientResponse, error) {
 	ctx = metadata.AppendToOutgoingContext(ctx, "x-request-id", uuid.NewString())
 	if s.target.MaxAge > 0 {
-		ctx = metadata.AppendToOutgoingContext(ctx, "cache-control", s.target.cacheControl())
+		// A node of the previous release knows only the second header.
+		seconds := strconv.Itoa(int(s.target.MaxAge.Seconds()))
+		ctx = metadata.AppendToOutgoingContext(ctx, "vertebra-max-age", seconds, "cache-control", "max-age="+seconds)
 	}
 	var header metadata.MD
 	body, err := s.client.ReadPatient(ctx, &vertebrav1.ReadPatientRequest{NhsNumber: q.numbers[0]}, grpc.Header(&header))

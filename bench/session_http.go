@@ -5,7 +5,6 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
-	"strconv"
 	"strings"
 
 	"vertebra/api/client"
@@ -48,7 +47,8 @@ func (s *httpSession) read(ctx context.Context, q readRequest) ([]patientRespons
 		req.Path += "/" + q.numbers[0]
 	}
 	if s.target.MaxAge > 0 && !q.linearizable {
-		req.Header = http.Header{"Cache-Control": {s.target.cacheControl()}}
+		req.Header = http.Header{}
+		client.WithMaxAge(s.target.MaxAge)(&req)
 	}
 	if err := s.open(ctx); err != nil {
 		return nil, err
@@ -83,7 +83,7 @@ func (s *httpSession) do(ctx context.Context, r call.Request) (_ *client.Respons
 		req.Header.Set("X-Request-Id", r.ID)
 	}
 	if s.target.MaxAge > 0 {
-		req.Header.Set("Cache-Control", s.target.cacheControl())
+		client.WithMaxAge(s.target.MaxAge)(&req)
 	}
 	if signedIn && r.Caller != call.Worker {
 		token, err := s.target.tokens(ctx, r.Caller)
@@ -115,6 +115,3 @@ func responseOf(resp *client.Response, err error) (patientResponse, error) {
 	r := call.Response(*resp)
 	return patientResponse{body: r.Body, version: r.Version(), age: r.Age(), location: r.Header.Get("Location")}, nil
 }
-
-// cacheControl returns the Cache-Control value for MaxAge, in whole seconds.
-func (t Target) cacheControl() string { return "max-age=" + strconv.Itoa(int(t.MaxAge.Seconds())) }

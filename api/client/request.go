@@ -51,7 +51,11 @@ func WithRequestID(id string) Option { return WithHeader(headerRequestID, id) }
 // WithMaxAge lets a read return data that is stale by at most age, rounded down to seconds. Reads are otherwise
 // linearizable.
 func WithMaxAge(age time.Duration) Option {
-	return WithHeader("Cache-Control", fmt.Sprint("max-age=", int64(max(age, 0)/time.Second)))
+	seconds := fmt.Sprint(int64(max(age, 0) / time.Second))
+	return func(r *Request) {
+		r.Header.Set("Vertebra-Max-Age", seconds)
+		r.Header.Set("Cache-Control", "max-age="+seconds) // for a node of the previous release
+	}
 }
 
 // Response is a complete HTTP response.

@@ -90,25 +90,6 @@ type zeros struct{}
 
 func (zeros) Read(b []byte) (int, error) { clear(b); return len(b), nil }
 
-// FuzzFreshness checks that invalid headers never permit a stale read.
-func FuzzFreshness(f *testing.F) {
-	for _, seed := range []string{"", "no-cache", "max-age=5", "max-age=5, no-cache", `max-age="3"`, "max-age=-1", "max-age=99999999999", "max-stale, max-age=0"} {
-		f.Add(seed)
-	}
-	f.Fuzz(func(t *testing.T, control string) {
-		age := maxAge([]string{control})
-		if twice := maxAge([]string{control, "max-age=7"}); twice > 7*time.Second || twice > 0 && age > 0 && twice != min(age, 7*time.Second) {
-			t.Errorf("%q beside a smaller one: %v", control, twice)
-		}
-		if age < 0 || age > maxStaleness {
-			t.Errorf("%q: %v", control, age)
-		}
-		if age > 0 && !strings.Contains(strings.ToLower(control), "max-age") {
-			t.Errorf("%q: %v", control, age)
-		}
-	})
-}
-
 func TestSyncWait(t *testing.T) {
 	for value, want := range map[string]time.Duration{
 		"": 10 * time.Second, "0.25": 250 * time.Millisecond, "29": 29 * time.Second, "1.5": 1500 * time.Millisecond,

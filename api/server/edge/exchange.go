@@ -188,6 +188,8 @@ const (
 	headerSyncWait      = "X-Sync-Wait"
 	headerPosition      = "Vertebra-Position"
 	headerCacheControl  = "Cache-Control"
+	headerMaxAge        = "Vertebra-Max-Age"
+	headerVia           = "Via"
 	headerContentType   = "Content-Type"
 	headerIfMatch       = "If-Match"
 	headerSessionURID   = "Nhsd-Session-Urid"

@@ -13,10 +13,10 @@ const maxStaleness = 24 * time.Hour
 
 // freshnessOf returns the freshness that the request headers ask for:
 //
-//   - No header, no-cache or max-age=0: linearizable.
-//   - Cache-Control: max-age=5: any replica at most five seconds old.
+//   - No header, no-cache or an age of 0: linearizable.
+//   - Vertebra-Max-Age: 5, or the client's own Cache-Control: max-age=5: any replica at most five seconds old.
 //   - Vertebra-Position alone: at least that position, of any age, so that clients can cheaply read their own writes.
-//   - Both headers: both conditions.
+//   - An age and a position: both conditions.
 //
 // Unknown or invalid directives leave the read linearizable. All values of a repeated header apply, because the first
 // alone could allow older data than the client wants.
@@ -29,20 +29,31 @@ func freshnessOf(x *Exchange) (cluster.Freshness, error) {
 		}
 		f.Position = f.Position.Join(position)
 	}
-	controls := x.values(headerCacheControl)
-	switch age := maxAge(controls); {
-	case age > 0:
+	ages, controls := x.values(headerMaxAge), x.values(headerCacheControl)
+	if len(ages) == 0 && strings.Join(controls, "") == "" {
+		if !f.Position.IsZero() {
+			f.Level = cluster.Positioned
+		}
+		return f, nil
+	}
+	if age := maxAge(ages, controls, len(x.values(headerVia)) > 0); age > 0 {
 		f.Level, f.MaxAge = cluster.Bounded, age
-	case strings.Join(controls, "") == "" && !f.Position.IsZero():
-		f.Level = cluster.Positioned
 	}
 	return f, nil
 }
 
-// maxAge returns the least max-age that Cache-Control headers ask for, 0 when they
-// ask for none or for no-cache.
-func maxAge(controls []string) time.Duration {
-	least, asked := maxStaleness, false
+// maxAge returns the staleness that a client has allowed with the given values of Vertebra-Max-Age and Cache-Control.
+// proxied means that the request has passed through a proxy.
+//
+// Any directive may lower the result, but only the client's own may raise it above 0. A cache can add a max-age of its
+// own, as Squid does with three days, so that directive counts as the client's only if it is direct and at most a day.
+func maxAge(ages, controls []string, proxied bool) time.Duration {
+	least, asked := maxStaleness, len(ages) > 0
+	for _, age := range ages {
+		for seconds := range strings.SplitSeq(age, ",") { // a proxy may join repeated headers
+			least = min(least, parseSeconds(strings.TrimSpace(seconds)))
+		}
+	}
 	for _, control := range controls {
 		for directive := range strings.SplitSeq(control, ",") {
 			name, value, _ := strings.Cut(strings.TrimSpace(directive), "=")
@@ -50,11 +61,10 @@ func maxAge(controls []string) time.Duration {
 			case "no-cache", "no-store":
 				return 0
 			case "max-age":
-				seconds, err := strconv.ParseUint(strings.Trim(value, `"`), 10, 31)
-				if err != nil {
-					return 0
-				}
-				least, asked = min(least, time.Duration(seconds)*time.Second), true
+				age := parseSeconds(strings.Trim(value, `"`))
+				least = min(least, age)
+				isClients := !proxied && age <= maxStaleness
+				asked = asked || isClients
 			}
 		}
 	}
@@ -62,6 +72,15 @@ func maxAge(controls []string) time.Duration {
 		return 0
 	}
 	return least
+}
+
+// parseSeconds parses a whole number of seconds. It returns 0 for any other text.
+func parseSeconds(text string) time.Duration {
+	seconds, err := strconv.ParseUint(text, 10, 31)
+	if err != nil {
+		return 0
+	}
+	return time.Duration(seconds) * time.Second
 }
 
 // age bounds the staleness of a response. It grows until the response is sent. Data confirmed as current during the

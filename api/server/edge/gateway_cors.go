@@ -31,7 +31,7 @@ const exposed = "age, e-tag, etag, link, location, notification-id, retry-after,
 
 // allowed lists the request headers that every preflight response permits.
 var allowed = []string{"authorization", "content-type", "if-match", "cache-control", "vertebra-position", "x-request-id", "x-correlation-id",
-	"x-sync-wait", "nhsd-session-urid", "nhsd-end-user-organisation-ods"}
+	"vertebra-max-age", "x-sync-wait", "nhsd-session-urid", "nhsd-end-user-organisation-ods"}
 
 // setPreflightHeaders sets the headers of a preflight response. It permits any requested header, since none has an effect without a
 // token. Behind a gateway it excludes the identity headers, which only the gateway may set.
