@@ -94,9 +94,12 @@ func (s *startup) advertisedGossip(ctx context.Context, c *Network) (string, err
 func resolveOwnName(
 	ctx context.Context, dialler *dial.Dialer, host string, last ownAddress, isLocal func(netip.Addr) bool,
 ) (ownAddress, error) {
-	usable := last.Host == host && last.Local == isLocal(last.IP)
+	local := isLocal(last.IP)
+	lost := last.Local && !local
+	usable := last.Host == host && !lost
+	last.Local = local // the record may be from a start at which the machine could not list its addresses
 	patience := dial.LookupTimeout
-	if usable && last.Local {
+	if usable && local {
 		patience = secondServerWithin // wherever the name points now, this address still reaches the node
 	}
 	for {
@@ -117,11 +120,21 @@ func resolveOwnName(
 	}
 }
 
-// isLocal reports whether one of the machine's interfaces has an address.
+// isLocal reports whether the machine has an address. It connects a UDP socket from that address to itself, which sends
+// nothing. Listing the addresses would need a netlink socket, which the systemd unit forbids.
+//
+// Binding alone proves nothing if ip_nonlocal_bind is set. With IPv4, connecting then fails. With IPv6 it does not, so
+// the kernel chooses the source, and prefers the destination itself.
 func isLocal(ip netip.Addr) bool {
-	addresses, _ := net.InterfaceAddrs() // if they cannot be listed, none counts as local
-	return slices.ContainsFunc(addresses, func(a net.Addr) bool {
-		prefix, err := netip.ParsePrefix(a.String())
-		return err == nil && prefix.Addr() == ip
-	})
+	var source *net.UDPAddr
+	if ip.Is4() {
+		source = &net.UDPAddr{IP: ip.AsSlice()}
+	}
+	const discardPort = 9
+	conn, err := net.DialUDP("udp", source, net.UDPAddrFromAddrPort(netip.AddrPortFrom(ip, discardPort)))
+	if err != nil {
+		return false
+	}
+	defer conn.Close()
+	return conn.LocalAddr().(*net.UDPAddr).AddrPort().Addr().Unmap() == ip
 }
