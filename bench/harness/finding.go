@@ -2,6 +2,7 @@ package harness
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -66,4 +67,14 @@ func restartWarning(r outcome.Run, p outcome.Phase, node string) string {
 		return p.Name + ": " + warning
 	}
 	return warning
+}
+
+// clockWarnings returns a warning that names the nodes whose reads were not local, if there are any.
+func clockWarnings(nodes []string) []string {
+	if len(nodes) == 0 {
+		return nil
+	}
+	names := english.WordSeries(slices.Compact(slices.Sorted(slices.Values(nodes))), "and")
+	return []string{"reads at " + names + " were not local, because a node could not notice a pause of its virtual machine: " +
+		"give it its host's clock, or set --clocks-count-pauses if the machine's clocks never stop"}
 }

@@ -29,6 +29,8 @@ type Stage struct {
 	samples  *samples
 	began    time.Time
 	run      outcome.Run
+	// notLocal lists the nodes whose reads were not local at some reading, with repetitions.
+	notLocal []string
 	// control and controlServer are set if the plan has a ControlRate.
 	control       *bench.Control
 	controlServer *exec.Cmd
@@ -261,7 +263,9 @@ func (s *Stage) startFaults(ctx context.Context, began time.Time) func() error {
 
 func (s *Stage) read(ctx context.Context) (all []meter.Usage) {
 	for _, server := range s.servers() {
-		all = append(all, server.Read(ctx))
+		usage := server.Read(ctx)
+		all = append(all, usage)
+		s.notLocal = append(s.notLocal, usage.NotLocal...)
 	}
 	return all
 }
@@ -287,6 +291,7 @@ func (s *Stage) Run() outcome.Run {
 	r := s.run
 	r.Timeline = outcome.Timeline{Operations: s.recorder.Series(now), Servers: s.samples.series()}
 	r.Findings = append(r.Findings, findings(r)...)
+	r.Findings = append(r.Findings, clockWarnings(s.notLocal)...)
 	if s.cluster != nil {
 		for _, err := range s.cluster.Crashes() {
 			r.Findings = append(r.Findings, err.Error())

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"vertebra/bench/outcome"
+	"vertebra/cluster/placement"
 )
 
 // Server is a process that is measured.
@@ -32,6 +33,8 @@ type Usage struct {
 	Memory    int64
 	Waits     outcome.Waits
 	ReadTimes outcome.ReadTimes
+	// NotLocal lists the nodes whose reads are not local because of their clocks, according to this server's status.
+	NotLocal []string
 }
 
 // The names of a node's metrics.
@@ -54,6 +57,7 @@ func (s Server) Read(ctx context.Context) (u Usage) {
 		Waits: outcome.Waits{Reads: int64(figures.Sum(metricReads)), Waited: int64(figures.Sum(metricWaited))},
 	}
 	u.ReadTimes = figures.readTimes()
+	u.NotLocal = figures.nodesWithProblem(placement.KindReadsNotLocal)
 	u.CPUBefore = u.CPU
 	if after, ok := s.CPU(); ok {
 		u.CPUBefore, u.CPU = before, after

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"vertebra/bench/outcome"
+	"vertebra/cluster/placement"
 	"vertebra/consensus/dial"
 )
 
@@ -106,4 +107,15 @@ func (f Metrics) readTimes() (times outcome.ReadTimes) {
 		}
 	}
 	return times
+}
+
+// nodesWithProblem returns the nodes for which the status has a problem of a kind.
+func (f Metrics) nodesWithProblem(kind placement.Kind) (nodes []string) {
+	for series := range f {
+		if labels, found := strings.CutPrefix(series, `vertebra_cluster_problems{kind="`+string(kind)+`",node="`); found {
+			node, _, _ := strings.Cut(labels, `"`)
+			nodes = append(nodes, node)
+		}
+	}
+	return nodes
 }

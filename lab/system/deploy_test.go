@@ -119,6 +119,19 @@ func TestDeployUnitFitsTheProgram(t *testing.T) {
 	}
 }
 
+func TestDeployUnitReadsOnlyTheHostClock(t *testing.T) {
+	name := regexp.MustCompile(`SYMLINK\+="(ptp\w+)"`).FindStringSubmatch(deployFile(t, "debian/60-vertebra.rules"))
+	if name == nil {
+		t.Fatal("the rules give the clock no name under which a node looks for it")
+	}
+	device, unit := "/dev/"+name[1], unitValues(deployFile(t, "vertebra.service"))
+	for key, want := range map[string]string{"PrivateDevices": "yes", "BindReadOnlyPaths": "-" + device, "DeviceAllow": device + " r"} {
+		if !slices.Equal(unit[key], []string{want}) {
+			t.Errorf("%s is %q, want %q", key, unit[key], want)
+		}
+	}
+}
+
 func TestDeployDockerfileBuildsThisProgram(t *testing.T) {
 	file := deployFile(t, "Dockerfile")
 	module, err := os.ReadFile("../../go.mod")

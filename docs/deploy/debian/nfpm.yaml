@@ -17,6 +17,7 @@ recommends: [ca-certificates]
 contents:
   - {src: vertebra, dst: /usr/bin/vertebra}
   - {src: vertebra.service, dst: /usr/lib/systemd/system/vertebra.service}
+  - {src: debian/60-vertebra.rules, dst: /usr/lib/udev/rules.d/60-vertebra.rules}
   - {src: debian/node.yaml, dst: /etc/vertebra/node.yaml, type: config|noreplace}
   - {src: completion.bash, dst: /usr/share/bash-completion/completions/vertebra}
   - {src: completion.zsh, dst: /usr/share/zsh/vendor-completions/_vertebra}
@@ -24,6 +25,7 @@ contents:
   - {src: man/*, dst: /usr/share/man/man1/}
   - {src: docs, dst: /usr/share/doc/vertebra/docs, type: tree}
   - {src: README.md, dst: /usr/share/doc/vertebra/README.md}
+  - {src: CHANGELOG.md, dst: /usr/share/doc/vertebra/CHANGELOG.md}
   - {src: copyright, dst: /usr/share/doc/vertebra/copyright}
 scripts:
   postinstall: debian/postinst

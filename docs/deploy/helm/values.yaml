@@ -28,6 +28,9 @@ drainSeconds: 15
 stopWaitSeconds: 3600
 # The pause between two pods of a rollout, in which caches warm up.
 minReadySeconds: 30
+# Set this only if the machines' clocks keep running while they are paused or migrated. Without it, or a host's clock,
+# nodes on separate virtual machines ask their leaders for every read. See docs/operations/machines.md.
+clocksCountPauses: false
 # Other settings of vertebra serve, by flag name. Those that the chart sets itself are rejected.
 settings:
   log-format: json
