@@ -185,7 +185,7 @@ func (s *strictSandbox) useLocator(t *testing.T) []string {
 	}
 	p.Stdin = strings.NewReader(pennycook("9995000156") + "\n")
 	if status := p.Run(t.Context(), []string{"load", "-", "--dry-run"}); status != 0 ||
-		!strings.Contains(p.out.String(), "patients: 0 new, 0 changed, 1 unchanged") {
+		!strings.Contains(p.out.String(), "; 0 new, 0 changed, 1 unchanged") {
 		t.Errorf("preview: %s%s", p.out.String(), p.err.String())
 	}
 	return []string{"Write", "PutPerson", "PreviewPerson", "PatchPerson", "Get", "GetMany", "Leaders", "Stream"}

@@ -159,8 +159,7 @@ func runLoad(ctx context.Context, p *cli.Program, path string, s Settings) error
 		s.Resume = path + ".resume"
 	}
 	summary, err := LoadPeople(ctx, p, file.Source, s)
-	fmt.Fprintln(p.Stdout, SummaryLine(summary))
-	file.printEffects(p.Stdout, summary)
+	fmt.Fprintln(p.Stdout, SummaryLine(summary)+file.effectsText(summary))
 	file.Note(p.Stderr)
 	if code := status.Code(err); code == codes.PermissionDenied || code == codes.Unauthenticated && s.Key == "" {
 		err = fmt.Errorf("%w (use --application for a node with --access gateway; otherwise use --application and --key, or a token, with the scope %s, "+
@@ -295,17 +294,18 @@ func (f *openFile) Note(out io.Writer) {
 	}
 }
 
-// printEffects prints what a load does to the patients, and which of their fields the file states.
-func (f *openFile) printEffects(out io.Writer, s load.Summary) {
+// effectsText returns the end of a summary: what the load does to the patients, and which fields the file states.
+func (f *openFile) effectsText(s load.Summary) (text string) {
 	if e := s.Effects; e != (load.Effects{}) {
-		fmt.Fprintf(out, "patients: %d new, %d changed, %d unchanged\n", e.Created, e.Changed, e.Unchanged)
+		text = fmt.Sprintf("; %d new, %d changed, %d unchanged", e.Created, e.Changed, e.Unchanged)
 	}
 	switch {
 	case f.Stated != nil:
-		fmt.Fprintf(out, "the file states only: %s\n", strings.Join(f.Stated, ", "))
+		text += "; the file states only: " + strings.Join(f.Stated, ", ")
 	case s.Loaded > s.Vaccinations+s.Others:
-		fmt.Fprintln(out, "the file states all fields, so a patient loses those that it lacks")
+		text += "; the file states all fields"
 	}
+	return text
 }
 
 // UsageError returns the usage error for a file that cannot be loaded.
@@ -362,9 +362,8 @@ func dryRun(ctx context.Context, p *cli.Program, file *openFile, s Settings) err
 	if err != nil {
 		return fmt.Errorf("after line %d: %w", summary.Line, err)
 	}
-	fmt.Fprintf(p.Stdout, "would load %s and leave out %d; nothing was loaded\n",
-		countText(summary.Loaded, summary.Vaccinations, summary.Others), summary.Bad)
-	file.printEffects(p.Stdout, summary)
+	fmt.Fprintf(p.Stdout, "would load %s and leave out %d%s; nothing was loaded\n",
+		countText(summary.Loaded, summary.Vaccinations, summary.Others), summary.Bad, file.effectsText(summary))
 	if s.GRPC == "" {
 		fmt.Fprintln(p.Stdout, "no node was asked: add --grpc to count the new, changed and unchanged patients")
 	}
