@@ -149,7 +149,9 @@ type Return struct {
 	Reason  string
 	Issue   int
 	By      Actor
-	Body    []byte
+	// Sender is the organisation of the caller's token, if it has one.
+	Sender string
+	Body   []byte
 }
 
 // Withdraw is a request to undo the latest dispense notification.
@@ -161,7 +163,9 @@ type Withdraw struct {
 	Reason       string
 	Issue        int
 	By           Actor
-	Body         []byte
+	// Sender is as in Return.
+	Sender string
+	Body   []byte
 }
 
 // Claim is a pharmacy's request for reimbursement.

@@ -171,6 +171,9 @@ func withdraw(tx *txn.Tx, p *Prescription, w *Withdraw, now time.Time) (Result, 
 	if !notifiedLast(w.Notification)(issue) || !isValidFrom(EventWithdraw, issue.Status) {
 		return Result{}, InvalidTransition
 	}
+	if err := p.checkThirdParty(tx, place, w.By, w.Sender); err != nil {
+		return Result{}, err
+	}
 	last := issue.last()
 	d := p.begin(EventWithdraw, w.Message, w.By, place, now)
 	d.change.Reason, d.change.Reference = w.Reason, string(last.Message)

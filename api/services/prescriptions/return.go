@@ -25,6 +25,9 @@ func applyReturn(tx *txn.Tx, p *Prescription, t *Return, now time.Time) (Result,
 	if err := p.checkLateReturn(tx, place, t); err != nil {
 		return Result{}, err
 	}
+	if err := p.checkThirdParty(tx, place, t.By, t.Sender); err != nil {
+		return Result{}, err
+	}
 	d := p.begin(EventReturn, t.Message, t.By, place, now)
 	d.change.Reason, d.change.Reference = t.Reason, t.Release
 	if d.returnIssue(place) {
@@ -47,8 +50,7 @@ func applyReturn(tx *txn.Tx, p *Prescription, t *Return, now time.Time) (Result,
 // checkLateReturn rejects a late return: one that names an earlier release, or comes from a previous holder. It would
 // take the prescription from the pharmacy that has it now.
 //
-// The sender is not checked further, because pharmacies send their own release IDs, and name the prescriber as the
-// organisation.
+// An unknown release proves nothing, because pharmacies send their own release IDs.
 func (p *Prescription) checkLateReturn(r record.Reader, place int, t *Return) error {
 	issue := &p.Issues[place]
 	if releasedBy(t.Release)(issue) {
@@ -66,6 +68,18 @@ func (p *Prescription) checkLateReturn(r record.Reader, place int, t *Return) er
 		}
 	}
 	return nil
+}
+
+// checkThirdParty rejects a return or a withdrawal that names neither the issue's holder nor its prescriber, unless the
+// token is the holder's. It would let a second pharmacy supply what the first still holds.
+//
+// Pharmacies' systems name the prescriber. The token alone cannot decide, because a locum's role is at another
+// organisation.
+func (p *Prescription) checkThirdParty(r record.Reader, place int, named Actor, sender string) error {
+	if strings.EqualFold(named.Organisation, p.Prescriber.Organisation) || p.Issues[place].dispensedBy(Actor{Organisation: sender}) {
+		return nil
+	}
+	return p.checkHolder(r, place, named)
 }
 
 // releasedSince reports whether the given release came after a change. A message that names such a release cannot be a

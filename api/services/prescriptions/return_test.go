@@ -5,7 +5,7 @@ import "testing"
 // ownID is a release ID that a pharmacy's system has generated.
 const ownID = "b8874458-9b24-4ef3-bd0a-43f8ef4c8966"
 
-// A return may name any release and organisation, but a late one must not affect the current holder.
+// A return may name any release, but neither a late one nor a third organisation's must affect the current holder.
 func TestReturnSenders(t *testing.T) {
 	stranger := Actor{Organisation: "FA565"}
 	for name, c := range map[string]struct {
@@ -19,8 +19,8 @@ func TestReturnSenders(t *testing.T) {
 		"the prescriber's code":                {doctor, ownID, nil},
 		"the prescriber's code, ended release": {doctor, "first", InvalidTransition},
 		"no code":                              {Actor{}, ownID, nil},
-		"another code":                         {stranger, ownID, nil},
-		"another code by the release":          {corner, "second", nil},
+		"another code":                         {stranger, ownID, AnotherDispenser},
+		"another code by the release":          {corner, "second", AnotherDispenser},
 		"the holder before":                    {corner, ownID, AnotherDispenser},
 		"the holder before by its release":     {corner, "first", InvalidTransition},
 	} {
@@ -43,6 +43,41 @@ func TestReturnSenders(t *testing.T) {
 			back.Release = "put together anew"
 			if again := must2(t)(s.service().Return(background, back, none)); !again.Replayed {
 				t.Error("the same return was taken twice")
+			}
+		})
+	}
+}
+
+func TestWhoMayReturnAndWithdraw(t *testing.T) {
+	stranger := Actor{Organisation: "FA565"}
+	for name, c := range map[string]struct {
+		named    Actor
+		sender   string
+		rejected bool
+	}{
+		"a locum names the holder":           {pharmacy, "RR8", false},
+		"a locum names the prescriber":       {doctor, "RR8", false},
+		"the holder names its head office":   {stranger, pharmacy.Organisation, false},
+		"a third pharmacy names itself":      {stranger, stranger.Organisation, true},
+		"the prescriber names a third party": {stranger, doctor.Organisation, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newFakeShards(t)
+			held, supplied := acute(1, s.now), acute(2, s.now)
+			s.give(held)
+			s.give(supplied)
+			n := s.notice(supplied, ownID, Dispensed, ItemDispensed, ItemDispensed)
+			must2(t)(s.service().Notify(background, n, none))
+			_, errReturn := s.service().Return(background, &Return{
+				Message: testID(7), ID: held.ID, Person: patient, Release: ownID, Reason: "0003", By: c.named, Sender: c.sender}, none)
+			_, errWithdraw := s.service().Withdraw(background, &Withdraw{
+				Message: testID(8), ID: supplied.ID, Person: patient, Notification: n.Message, Reason: "MU", By: c.named, Sender: c.sender}, none)
+			for _, err := range []error{errReturn, errWithdraw} {
+				if c.rejected {
+					refused(t, err, AnotherDispenser)
+				} else {
+					must(t, 0, err)
+				}
 			}
 		})
 	}

@@ -206,9 +206,11 @@ func (s *server) SendTask(ctx context.Context, r *vertebrav1.SendTaskRequest) (*
 		case err != nil:
 		case back != nil:
 			p.logSenderMismatch(ctx, back.By)
+			back.Sender = p.Caller().Organisation
 			result, err = p.rules().Return(ctx, back, p.request())
 		default:
 			p.logSenderMismatch(ctx, withdrawal.By)
+			withdrawal.Sender = p.Caller().Organisation
 			result, err = p.rules().Withdraw(ctx, withdrawal, p.request())
 		}
 		return p.done(result, err)
