@@ -43,6 +43,8 @@ type Config struct {
 	Quotas *quota.Ledger
 	// Signatures is the policy for prescription signatures.
 	Signatures message.Signatures
+	// Sandbox is set for vertebra dev, with any mode of access. The sandbox's authenticator implies it.
+	Sandbox bool
 	// Synthetic is set for a sandbox and for a benchmark's own cluster. Only they accept invented accesses.
 	Synthetic bool
 	// Providers configures the retrieval proxy.
@@ -102,11 +104,14 @@ func New(c Config) (*Edge, error) {
 		c.Log = slog.New(slog.DiscardHandler)
 	}
 	c.Limits = c.Limits.WithDefaults()
+	if _, personas := c.Access.(access.Sandbox); personas {
+		c.Sandbox = true
+	}
 	e := &Edge{config: c}
 	e.Edge = edge.New(edge.Config{
 		Cluster: c.Cluster, Access: c.Access, Random: c.Random, Limits: c.Limits, Audit: c.Audit, Quotas: c.Quotas,
 		Links: c.Links, Public: c.Public, Log: c.Log, CoreWait: c.CoreWait, Tracer: c.Tracer, Mirrors: e.mirrors,
-		SlowLog: c.SlowLog, Balancers: c.Balancers,
+		SlowLog: c.SlowLog, Balancers: c.Balancers, Sandbox: c.Sandbox,
 	})
 	e.cluster = e.AuditedCluster()
 	e.Deliverer = newDeliverer(e)

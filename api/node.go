@@ -37,6 +37,8 @@ type Node struct {
 	// auditObjects reads and writes the audit archive. keeper seals and moves audit entries; it is set before edge.
 	auditObjects archive.Objects
 	keeper       *archive.Keeper
+	// advice holds the latest notes of the services. It is nil until Advise has run.
+	advice atomic.Pointer[[]placement.Problem]
 }
 
 // NewNode returns the services of a node that has not started.
@@ -78,6 +80,9 @@ func (n *Node) Configure(c cluster.Config) cluster.Config {
 		problems := n.auditObjects.Problems()
 		if n.Opened() {
 			problems = append(problems, n.keeper.Problems()...)
+		}
+		if advice := n.advice.Load(); advice != nil {
+			problems = append(problems, *advice...)
 		}
 		if others == nil {
 			return problems

@@ -83,9 +83,10 @@ func services(e *Edge) edge.Services {
 		e.Mount(events.SignalsConfig{CorrelationIDOptional: sandbox, Owner: mailboxes.Owner, IsWithheld: isWithheld}.New),
 		e.Mount(func(env *service.Env) service.Module {
 			e.mailboxes = messages.NewServer(env, messages.Config{
-				Wait:     e.config.Limits.Wait,
-				Inbox:    func(mailbox string) (service.Inbox, bool) { return e.services.Inbox(mailbox) },
-				Notifier: func(workflow string) string { return e.services.Notifier(workflow) },
+				Wait:             e.config.Limits.Wait,
+				Inbox:            func(mailbox string) (service.Inbox, bool) { return e.services.Inbox(mailbox) },
+				ServiceMailboxes: func() []string { return e.services.InboxMailboxes() },
+				Notifier:         func(workflow string) string { return e.services.Notifier(workflow) },
 				Withholds: func(ctx context.Context, m service.Message) (bool, error) {
 					return e.Deliverer.WithholdsMessage(ctx, m)
 				},
@@ -117,7 +118,7 @@ func services(e *Edge) edge.Services {
 		e.Mount(dos.New),
 		e.Mount(quality.Config{Index: demographics.Index{}}.New),
 		e.Mount(registration.Config{
-			Mailboxes:    mailboxes.Receivers,
+			Mailboxes: mailboxes.Receivers, Receiving: mailboxes.ReceivingOrganisations,
 			CheckAddress: demographics.CheckHomeAddress, ChangePractice: demographics.ChangePractice,
 		}.New),
 		e.Mount(implants.New),

@@ -73,7 +73,8 @@ func newTracer(ctx context.Context, n Node) (*tracer, error) {
 	t.owner.MaxResponseBytes = chunkBytes
 	for _, id := range []string{t.mailbox.ID, traceService} {
 		r := call.New(http.MethodPost, "/admin/v1/mailboxes")
-		r.Body = fmt.Appendf(nil, `{"mailbox_id":%q,"ods_code":"BENCH","password":%q,"shared_key":%q,"service":%t}`, id, t.mailbox.Password, t.mailbox.Key, id == traceService)
+		r.Body = fmt.Appendf(nil, `{"mailbox_id":%q,"ods_code":"BENCH","password":%q,"shared_key":%q,"service":%t,"sends":["*"]}`,
+			id, t.mailbox.Password, t.mailbox.Key, id == traceService)
 		if a, err := ask(ctx, t.owner, n.Admin, r); err != nil && a.Status != http.StatusConflict { // the service's mailbox may exist
 			t.close()
 			return nil, fmt.Errorf("cannot create a mailbox: %w", err)

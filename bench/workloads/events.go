@@ -18,9 +18,9 @@ import (
 // SubscriptionsPath is the path of the subscriptions to signals.
 const SubscriptionsPath = "/multicast-notification-service/subscriptions"
 
-// CreateMailbox returns the admin request that registers a mailbox of care.Organisation.
+// CreateMailbox returns the admin request that registers a mailbox of care.Organisation, which may use every service.
 func CreateMailbox(m call.Mailbox) call.Request {
-	return post("/admin/v1/mailboxes", `{"mailbox_id":%q,"ods_code":%q,"password":%q,"shared_key":%q}`,
+	return post("/admin/v1/mailboxes", `{"mailbox_id":%q,"ods_code":%q,"password":%q,"shared_key":%q,"sends":["*"]}`,
 		m.ID, care.Organisation, m.Password, m.Key)
 }
 

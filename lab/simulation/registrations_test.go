@@ -8,6 +8,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"vertebra/api/framework/directory"
 	"vertebra/bench/call"
 )
 
@@ -42,6 +43,9 @@ func (r *registrations) work(w *world, ready func()) {
 	opened := practice.send(adminPort, post("/admin/v1/mailboxes",
 		`{"mailbox_id":%q,"ods_code":%[1]q,"password":%q,"shared_key":%q,"receives":["*"]}`, newPractice, m.Password, m.Key))
 	practice.expect(http.StatusOK, "a new mailbox", opened)
+	listed := practice.send(adminPort, post("/admin/v1/directory/organisations",
+		`[{"organisation":{"code":%q,"primaryRole":"RO177","otherRole":%q}}]`, newPractice, directory.RolePractice))
+	practice.expect(http.StatusOK, "a new practice", listed)
 	ready()
 	for place := firstApplicant; place < firstVaccinated && practice.rest(time.Minute); place++ {
 		if !r.register(practice, patient{Place: place}) {

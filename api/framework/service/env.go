@@ -46,6 +46,9 @@ type Env struct {
 	// Supports reports whether every node supports a release, which package versions names. Until then, a service must
 	// not store what an older node would misread.
 	Supports func(version int) bool
+	// Sandbox is set in vertebra dev, which accepts some requests that production rejects, because the national examples
+	// depend on that. The response must then warn the client; see validate.Warn.
+	Sandbox bool
 	// Now returns the cluster's time.
 	Now func() time.Time
 	// Random is the source of IDs and keys.

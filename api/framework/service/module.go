@@ -157,6 +157,9 @@ type Hooks struct {
 	Admin []AdminCall
 	// Seed handles the service's part of a sandbox seed.
 	Seed Seeder
+	// Advise returns notes for the cluster's status, each of which names a step that an operator must take. Every node
+	// outside the sandbox calls it now and then, so its work must be bounded, and it should read stale data.
+	Advise func(context.Context) ([]string, error)
 	// Metrics are registered with the node's own.
 	Metrics []prometheus.Collector
 }

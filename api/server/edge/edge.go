@@ -64,6 +64,8 @@ type Edge struct {
 	public   bool
 	links    func() string
 	services Services
+	// sandbox is Config.Sandbox.
+	sandbox bool
 	// rules holds the access policies by service name.
 	rules map[string]access.Policy
 	// override is Endpoints.Override, and faults counts the writes that fail validation.
@@ -106,6 +108,8 @@ type Config struct {
 	Links func() string
 	// Public reports that an operator configured that URL. Otherwise it is this node's address.
 	Public bool
+	// Sandbox becomes service.Env.Sandbox.
+	Sandbox bool
 	// Balancers lists the load balancers whose forwarded addresses are trusted.
 	Balancers Balancers
 	// If set, Log receives internal errors.
@@ -127,7 +131,7 @@ func New(c Config) *Edge {
 		cluster: c.Cluster, access: c.Access, random: c.Random, limits: c.Limits.WithDefaults(),
 		log: c.Log, metrics: newMetrics(), tracing: tracing{c.Tracer}, links: c.Links, public: c.Public,
 		faults: newFaultCounts(), mirrors: c.Mirrors, writeRoutes: newWriteRoutes(), waits: newWaitReporter(c.SlowLog),
-		balancers: c.Balancers,
+		balancers: c.Balancers, sandbox: c.Sandbox,
 	}
 	if e.links == nil {
 		e.links = func() string { return "https://api.service.nhs.uk" }

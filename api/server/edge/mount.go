@@ -34,7 +34,8 @@ func (e *Edge) Mount(newModule func(*service.Env) service.Module) Mounted {
 		Server: s, Store: &store{edge: e}, Cluster: s, Validation: s, Batches: &batches{serviceHost: s},
 		Now: func() time.Time { return e.cluster.Now() }, Random: e.random, Log: e.log, Scheduler: e.scheduler,
 		Pager: e.pager, Reserve: e.reserve, Mirrored: e.mirrored, Supports: e.supports, StepHandler: e.stepHandler,
-		Defer: func(task func(context.Context)) { e.cluster.Defer(task) },
+		Defer:   func(task func(context.Context)) { e.cluster.Defer(task) },
+		Sandbox: e.sandbox,
 	})
 	if e.rules == nil {
 		e.rules = map[string]access.Policy{}
@@ -137,6 +138,16 @@ func (all Services) Inbox(mailbox string) (service.Inbox, bool) {
 		}
 	}
 	return service.Inbox{}, false
+}
+
+// InboxMailboxes returns the IDs of the mailboxes that services read.
+func (all Services) InboxMailboxes() (ids []string) {
+	for _, s := range all {
+		if s.Hooks.Inbox.Receive != nil {
+			ids = append(ids, s.Hooks.Inbox.Mailbox)
+		}
+	}
+	return ids
 }
 
 // PublishHooks returns the services' OnPublish hooks.

@@ -24,7 +24,7 @@ type Mailbox struct {
 	SharedKey string `json:"shared_key,omitempty"`
 	// Receives lists the workflows for which lookups return the mailbox. "*" matches any.
 	Receives []string `json:"receives,omitempty"`
-	// Sends are the workflows that it may send when it is Strict.
+	// Sends lists the workflows that it may send to a service, or to any mailbox when it is Strict. "*" matches any.
 	Sends []string `json:"sends,omitempty"`
 	// Strict limits the mailbox to the listed workflows.
 	Strict bool `json:"strict,omitempty"`
@@ -220,8 +220,8 @@ func CheckWorkflow(workflow string, from, to Mailbox) error {
 	switch {
 	case to.Strict && !slices.Contains(to.Receives, workflow) && !slices.Contains(to.Receives, "*"):
 		return &Issue{Status: 417, Event: eventSend, Code: "17", Text: "The recipient is not registered for this workflow"}
-	case from.Strict && !slices.Contains(from.Sends, workflow) && !slices.Contains(from.Sends, "*"):
-		return &Issue{Status: 417, Event: eventSend, Code: "16", Text: "The sender may not send this workflow"}
+	case from.Strict && !from.MaySend(workflow):
+		return WorkflowNotGranted()
 	}
 	return nil
 }

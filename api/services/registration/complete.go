@@ -29,7 +29,8 @@ type completion struct {
 // prepareCompletion asks the directory about both practices. The transfer will be stored under the given number.
 func (s *server) prepareCompletion(ctx context.Context, a applicant, t task, under record.Subject,
 	now time.Time) (c completion, err error) {
-	c.previous, c.rejection = people.CurrentPractice(a.body, now), s.checkListing(ctx, t.organisation("owner"))
+	c.previous = people.CurrentPractice(a.body, now)
+	_, c.rejection = s.checkListing(ctx, t.organisation("owner")) // the application has had the warning
 	if c.holder, err = directory.Recipient(ctx, s.env.Store.View, c.previous, now); err != nil {
 		return c, err
 	}

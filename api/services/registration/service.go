@@ -9,6 +9,7 @@ import (
 	"google.golang.org/genproto/googleapis/api/httpbody"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/validate"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/alias"
 	"vertebra/api/framework/directory"
@@ -33,6 +34,8 @@ type Config struct {
 	ChangePractice func(tx *txn.Tx, practice string, address *fhir.Value, now time.Time, random io.Reader) error
 	// Mailboxes returns the IDs of an organisation's mailboxes that receive a workflow.
 	Mailboxes func(ctx context.Context, view people.ViewFunc, organisation, workflow string) ([]string, error)
+	// Receiving returns the organisations that have a mailbox for a workflow, given a view of the control group.
+	Receiving func(r record.Reader, workflow string) ([]string, error)
 }
 
 // New returns the registration service.
@@ -59,6 +62,8 @@ func (c Config) New(env *service.Env) service.Module {
 		Errors:  service.ErrorFormat{Codes: fhir.SpineCodes},
 		Storage: service.Storage{Queries: map[string]index.QueryMaker{queryName: makeQuery, tallyName: makeTally}},
 		Hooks: service.Hooks{
+			Advise: s.adviseOnListings,
+
 			Tasks:  map[record.Table]service.Task{tasks.ID: s.onDue},
 			Timers: map[record.Table]service.Timer{record.RegistrationNotices: deleteRecord},
 			Steps:  []service.StepHandler{replaceStep.Handler(cancelReplaced), practiceStep.Handler(s.applyChange)},
@@ -121,8 +126,8 @@ func (s *server) apply(ctx context.Context, c service.Call, ch *ordering.Change,
 		return none, err
 	}
 	practice := draft.organisation("owner")
-	badPractice := s.checkPractice(ctx, practice) // reported by the transaction, which a retry skips
-	return s.write(ctx, a, under, request, func(tx *txn.Tx, a applicant) (task, error) {
+	warning, badPractice := s.checkPractice(ctx, practice) // reported by the transaction, which a retry skips
+	resp, err := s.write(ctx, a, under, request, func(tx *txn.Tx, a applicant) (task, error) {
 		err := a.checkAlive()
 		if err == nil && people.CurrentPractice(a.body, now) == practice {
 			err = rest.BusinessRule("The patient is already registered with this practice")
@@ -143,31 +148,10 @@ func (s *server) apply(ctx context.Context, c service.Call, ch *ordering.Change,
 		}.Emit(tx, now)
 		return a.create(tx, id, draft.resource, rest.OrganisationOf(c.Caller()), now)
 	})
-}
-
-// checkListing rejects an organisation that the directory lists as closed, or as something other than a GP practice.
-func (s *server) checkListing(ctx context.Context, code string) error {
-	switch o, listed, err := directory.Lookup(ctx, s.env.Store.View, code); {
-	case err != nil:
-		return err
-	case o.Inactive(s.env.Now()):
-		return rest.BusinessRule("The practice is inactive")
-	case listed && o.OtherRole != directory.RolePractice:
-		return rest.BusinessRule("The organisation is not a GP practice")
+	if err != nil {
+		return none, err
 	}
-	return nil
-}
-
-// checkPractice is like checkListing, and also rejects a practice that could not be notified of an application.
-func (s *server) checkPractice(ctx context.Context, code string) error {
-	if err := s.checkListing(ctx, code); err != nil {
-		return err
-	}
-	ids, err := s.Mailboxes(ctx, s.env.Store.View, code, workflow)
-	if err == nil && len(ids) == 0 {
-		return rest.BusinessRule("The practice has no mailbox that receives the workflow " + workflow)
-	}
-	return err
+	return validate.Warn(resp, warning), nil
 }
 
 // write runs a change to the Tasks under one of a patient's numbers, and responds with the Task that it returns.

@@ -53,7 +53,7 @@ ignored.`
 	flags.StringVar(&m.Organisation, "organisation", "", "code of the parent organisation")
 	flags.StringVar(&m.BillingEntity, "billing-entity", "", "entity that is billed for the mailbox")
 	flags.StringSliceVar(&m.Receives, "receives", nil, "workflows that the mailbox is listed as receiving; * means all")
-	flags.StringSliceVar(&m.Sends, "sends", nil, "workflows that the mailbox may send, with --strict")
+	flags.StringSliceVar(&m.Sends, "sends", nil, "workflows that the mailbox may send to a built-in service, or with --strict to any mailbox; * means all")
 	flags.BoolVar(&m.Strict, "strict", false, "send and receive only the workflows listed")
 	flags.BoolVar(&m.Service, "service", false, "the mailbox is read by a built-in service")
 	flags.StringVar(&secrets, "secrets", "", "file with the password and the shared key on separate lines (default standard input)")

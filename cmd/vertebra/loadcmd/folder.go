@@ -20,7 +20,7 @@ import (
 )
 
 // FolderSeed is the sandbox seed that LoadFolder needs: its own mailbox, and that of the submissions service.
-const FolderSeed = `{"seed":{"mailboxes":[{"mailbox_id":"` + folderMailbox + `","ods_code":"X26"},
+const FolderSeed = `{"seed":{"mailboxes":[{"mailbox_id":"` + folderMailbox + `","ods_code":"X26","sends":["DSP_SUBMISSION"]},
 	{"mailbox_id":"` + submissionsMailbox + `","mailbox_name":"Submissions","billing_entity":"England",
 	"ods_code":"X26","org_code":"X26","receives":["DSP_SUBMISSION"],"service":true}]}}`
 

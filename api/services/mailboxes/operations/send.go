@@ -35,6 +35,9 @@ func (c *call) send(ctx context.Context) error {
 	if err := mailboxes.CheckWorkflow(m.Workflow, c.mailbox, to); err != nil {
 		return err
 	}
+	if err := c.checkGrant(m.Workflow, to); err != nil {
+		return err
+	}
 	body, err := c.begin(m.To, m.Gzip)
 	if err != nil {
 		return err

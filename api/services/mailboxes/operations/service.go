@@ -49,7 +49,7 @@ func (s *Server) Module() service.Module {
 			},
 		},
 		Hooks: service.Hooks{
-			Seed: seedMailboxes, Admin: s.adminCalls(),
+			Seed: seedMailboxes, Admin: s.adminCalls(), Advise: s.adviseOnGrants,
 			Tasks: map[record.Table]service.Task{record.MailboxTasks: s.followUp},
 			// The service that receives a message meters its own work.
 			TaskWork: map[record.Table]background.Kind{record.MailboxTasks: background.Unmetered},
@@ -92,6 +92,8 @@ type Config struct {
 	Wait time.Duration
 	// Inbox returns the inbox of the service that reads a mailbox itself.
 	Inbox func(mailbox string) (inbox service.Inbox, found bool)
+	// ServiceMailboxes returns the IDs of those mailboxes.
+	ServiceMailboxes func() []string
 	// Notifier returns the service that sends notifications with a workflow, or "".
 	Notifier func(workflow string) string
 	// Withholds reports whether a notification may no longer be handed over.
