@@ -41,7 +41,7 @@ func (e *Edge) setErrorDetail(x *Exchange, op operation, f *Failure) {
 		}
 	}
 	if details != nil {
-		text := headerText(strings.Join(details, "; "))
+		text := HeaderText(strings.Join(details, "; "))
 		x.setHeader(HeaderErrorDetail, text)
 		f.detailBytes = len(text)
 	}
@@ -57,8 +57,8 @@ func exceededLimit(x *Exchange, issue *fhir.Issue) fhir.Limit {
 	return fhir.ExceededLimit(err)
 }
 
-// headerText returns text as a header value of printable ASCII and limited length.
-func headerText(text string) string {
+// HeaderText returns text as a header value of printable ASCII and limited length.
+func HeaderText(text string) string {
 	text = strings.Map(func(r rune) rune {
 		if r < ' ' || r > '~' {
 			return '?'

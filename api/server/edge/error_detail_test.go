@@ -6,10 +6,10 @@ import (
 )
 
 func TestErrorDetailIsAValidHeader(t *testing.T) {
-	if got, want := headerText("a\r\nSet-Cookie: é\x00\xff"), "a??Set-Cookie: ???"; got != want {
+	if got, want := HeaderText("a\r\nSet-Cookie: é\x00\xff"), "a??Set-Cookie: ???"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
-	if got := headerText(strings.Repeat("é", 1<<16)); len(got) > maxDetailBytes+len("...") {
+	if got := HeaderText(strings.Repeat("é", 1<<16)); len(got) > maxDetailBytes+len("...") {
 		t.Errorf("got %d bytes", len(got))
 	}
 }

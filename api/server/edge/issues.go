@@ -48,7 +48,7 @@ func malformed(err error) *fhir.Issue {
 func badOperationIssue(err error) *fhir.Issue {
 	var bad *service.BadOperationError
 	errors.As(err, &bad)
-	return issues.NewIssue(issues.CodeInvalidValue, bad.Reason)
+	return issues.NewIssue(issues.CodeInvalidValue, bad.Reason).WithDetail(bad.Reason)
 }
 
 // noneOfThatName describes an admin request for an object that does not exist.

@@ -26,7 +26,7 @@ func (o operators) WriteError(w http.ResponseWriter, err error) {
 	w.Header().Set(headerCacheControl, "private, no-store")
 	failure := o.edge.logFailure(context.Background(), operation{"operator", "call", writes}, err)
 	if detail := failure.Issue.Detail; detail != "" {
-		w.Header().Set(HeaderErrorDetail, headerText(detail))
+		w.Header().Set(HeaderErrorDetail, HeaderText(detail))
 	}
 	failure.write(w)
 }

@@ -263,7 +263,8 @@ func OutcomeText(body []byte) string {
 // reasonOf returns the reason for a rejection by the service API, without the wording of a FHIR error.
 func reasonOf(header http.Header, body []byte) string {
 	text, detail := OutcomeText(body), header.Get(edge.HeaderErrorDetail)
-	if text == edge.NoSuchPath {
+	// The header is limited to ASCII and in length, so the body is better if it has the same reason.
+	if text == edge.NoSuchPath || edge.HeaderText(text) == detail {
 		return text
 	}
 	return cmp.Or(detail, text)

@@ -117,7 +117,7 @@ func TestClusterAdminAddress(t *testing.T) {
 
 func TestARejectionGivesItsReasonAlone(t *testing.T) {
 	for _, c := range []struct{ diagnostics, detail, want string }{
-		{"/mnt/café does not exist", "", "/mnt/café does not exist"},
+		{"/mnt/café does not exist", "/mnt/caf? does not exist", "/mnt/café does not exist"},
 		{"Resource not found", "there is no such issuer", "there is no such issuer"},
 		{"Service unavailable", "", "Service unavailable"},
 		{edge.NoSuchPath, "each service has its own prefix", edge.NoSuchPath},
