@@ -3,7 +3,9 @@ package system
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -43,7 +45,7 @@ func settingsReference(flags *pflag.FlagSet) string {
 		"These are the settings of `vertebra serve`. Each can be a flag (`--node-id`), an environment variable\n" +
 		"(`VERTEBRA_NODE_ID`) or a key in the YAML file that `--config` names (`node-id`).\n" +
 		"[Configuring a node](../operations/configure.md) explains their precedence, and which can be reloaded.\n" +
-		flagTable(flags)
+		flagTable(flagRows(flags))
 }
 
 func commandsReference(root *cobra.Command) string {
@@ -56,10 +58,36 @@ func commandsReference(root *cobra.Command) string {
 			fmt.Fprintf(&page, "| [%s](#%[1]s) | %s |\n", cmd.Name(), escapeMarkdown(cmd.Short))
 		}
 	}
+	shared := sharedRows(commands)
+	page.WriteString("\n## Shared flags\n\nA command's section lists which of these flags it has, and describes its others.\n" +
+		flagTable(shared))
 	for _, cmd := range commands {
-		page.WriteString(commandSection(cmd))
+		page.WriteString(commandSection(cmd, shared))
 	}
 	return page.String()
+}
+
+// minSharers is the number of commands from which an identical flag is described only once.
+const minSharers = 3
+
+// sharedRows returns the sorted rows of the flags that several commands have. A name can be shared in only one meaning,
+// which is its most common one.
+func sharedRows(commands []*cobra.Command) (shared []flagRow) {
+	counts, commonest := map[flagRow]int{}, map[string]flagRow{}
+	for _, cmd := range commands {
+		for _, row := range flagRows(cmd.LocalFlags()) {
+			counts[row]++
+			if counts[row] > counts[commonest[row.name]] {
+				commonest[row.name] = row
+			}
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(commonest)) {
+		if counts[commonest[name]] >= minSharers {
+			shared = append(shared, commonest[name])
+		}
+	}
+	return shared
 }
 
 // subcommands returns the visible commands below parent, depth first.
@@ -72,7 +100,7 @@ func subcommands(parent *cobra.Command) (commands []*cobra.Command) {
 	return commands
 }
 
-func commandSection(cmd *cobra.Command) string {
+func commandSection(cmd *cobra.Command, shared []flagRow) string {
 	name := func(c *cobra.Command) string { return strings.TrimPrefix(c.CommandPath(), "vertebra ") }
 	block := func(text string) string { return "\n```text\n" + text + "\n```\n" }
 	section := "\n## " + name(cmd) + "\n"
@@ -95,7 +123,19 @@ func commandSection(cmd *cobra.Command) string {
 	if name(cmd) == "serve" {
 		return section + "\n[Settings](settings.md) lists its flags.\n"
 	}
-	section += flagTable(cmd.LocalFlags())
+	var own []flagRow
+	var names []string
+	for _, row := range flagRows(cmd.LocalFlags()) {
+		if slices.Contains(shared, row) {
+			names = append(names, "`--"+row.name+"`")
+		} else {
+			own = append(own, row)
+		}
+	}
+	section += flagTable(own)
+	if len(names) > 0 {
+		section += "\n[Shared flags](#shared-flags): " + strings.Join(names, ", ") + ".\n"
+	}
 	cmd.VisitParents(func(parent *cobra.Command) {
 		if parent.HasAvailablePersistentFlags() {
 			anchor := strings.ReplaceAll(name(parent), " ", "-")
@@ -105,8 +145,11 @@ func commandSection(cmd *cobra.Command) string {
 	return section
 }
 
-func flagTable(flags *pflag.FlagSet) string {
-	var rows strings.Builder
+// flagRow holds the cells that describe a flag.
+type flagRow struct{ name, kind, value, meaning string }
+
+// flagRows describes the visible flags.
+func flagRows(flags *pflag.FlagSet) (rows []flagRow) {
 	flags.VisitAll(func(f *pflag.Flag) {
 		if f.Hidden {
 			return
@@ -116,12 +159,20 @@ func flagTable(flags *pflag.FlagSet) string {
 		if f.DefValue == "" || f.DefValue == "[]" || strings.Contains(usage, "(default") {
 			value = ""
 		}
-		fmt.Fprintf(&rows, "| `--%s` | %s | %s | %s |\n", f.Name, cmp.Or(kind, "bool"), value, escapeMarkdown(usage))
+		rows = append(rows, flagRow{f.Name, cmp.Or(kind, "bool"), value, escapeMarkdown(usage)})
 	})
-	if rows.Len() == 0 {
+	return rows
+}
+
+func flagTable(rows []flagRow) string {
+	if len(rows) == 0 {
 		return ""
 	}
-	return "\n| flag | type | default | meaning |\n|---|---|---|---|\n" + rows.String()
+	table := "\n| flag | type | default | meaning |\n|---|---|---|---|\n"
+	for _, row := range rows {
+		table += fmt.Sprintf("| `--%s` | %s | %s | %s |\n", row.name, row.kind, row.value, row.meaning)
+	}
+	return table
 }
 
 // escapeMarkdown makes plain text safe in a paragraph or a table cell.
