@@ -15,21 +15,45 @@ import (
 
 const releasedAPIFile = "testdata/go-api.txt"
 
-var recordAPI = flag.String("record-api", "", "add the Go API of the source in this directory to the released one")
+var recordAPI = flag.String("record-api", "", "replace the released Go API by that of the source in this directory")
 
-// TestReleasedGoAPI checks that every released name of the public packages exists, with its type.
+// TestReleasedGoAPI checks that every name of the previous release's public packages exists with its type, unless the
+// changelog names it.
 func TestReleasedGoAPI(t *testing.T) {
-	released := splitLines(readFile(t, releasedAPIFile))
 	if *recordAPI != "" {
-		released = append(released, publicAPI(t, *recordAPI)...)
-		slices.Sort(released)
-		released = slices.Compact(released)
-		check(t, os.WriteFile(releasedAPIFile, []byte(strings.Join(released, "\n")+"\n"), 0o644))
+		check(t, os.WriteFile(releasedAPIFile, []byte(strings.Join(publicAPI(t, *recordAPI), "\n")+"\n"), 0o644))
 	}
-	present := publicAPI(t, repository)
-	for _, line := range released {
-		if !slices.Contains(present, line) {
-			t.Errorf("released, but now missing or changed: %s", line)
+	announced, err := ReadAnnouncements(repository)
+	check(t, err)
+	released := splitLines(readFile(t, releasedAPIFile))
+	for _, line := range unannounced(released, publicAPI(t, repository), announced) {
+		t.Errorf("released, but now missing or changed, and not named in the changelog: %s", line)
+	}
+}
+
+// unannounced returns the released lines that have gone without an announcement. A type takes its members with it.
+func unannounced(released, present []string, announced Announcements) []string {
+	return slices.DeleteFunc(slices.Clone(released), func(line string) bool {
+		name, _, _ := strings.Cut(line, " ")
+		parts := strings.Split(name, ".") // the package, a name in it, and perhaps a member
+		declares := func(line string) bool { return strings.HasPrefix(line, parts[0]+"."+parts[1]+" ") }
+		if !slices.ContainsFunc(present, declares) {
+			return announced.Names(parts[1])
+		}
+		return slices.Contains(present, line) || announced.Names(parts[len(parts)-1])
+	})
+}
+
+func TestAGoNameMayGoOnlyIfAnnounced(t *testing.T) {
+	released := []string{"p.F func()", "p.T type struct", "p.T.A int", "p.T.B int", "p.U type struct", "p.U.C int"}
+	present := []string{"p.F func(int)", "p.T type struct", "p.T.A int"}
+	for announced, want := range map[string]string{
+		"":            "p.F func(); p.T.B int; p.U type struct; p.U.C int",
+		"p.T p.U p.F": "p.T.B int",
+		"T.B U F":     "",
+	} {
+		if got := strings.Join(unannounced(released, present, strings.Fields(announced)), "; "); got != want {
+			t.Errorf("with %q: got %q, want %q", announced, got, want)
 		}
 	}
 }

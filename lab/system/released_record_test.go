@@ -30,18 +30,13 @@ var (
 	recordFrom    = flag.String("record-from", ".", "the directory whose testdata/cases -record-format sends")
 )
 
-// TestRecordSurface adds today's surface to the released one. It never removes a line.
+// TestRecordSurface replaces the released surface by today's.
 func TestRecordSurface(t *testing.T) {
 	if !*recordSurface {
 		t.Skip("run with -record-surface for a release")
 	}
-	text, err := os.ReadFile(releasedSurfaceFile)
-	if err != nil {
-		t.Fatal(err)
-	}
-	lines := append(strings.Split(strings.TrimSpace(string(text)), "\n"), currentSurface(t)...)
-	slices.Sort(lines)
-	if err := os.WriteFile(releasedSurfaceFile, []byte(strings.Join(slices.Compact(lines), "\n")+"\n"), 0o644); err != nil {
+	text := strings.Join(currentSurface(t), "\n") + "\n"
+	if err := os.WriteFile(releasedSurfaceFile, []byte(text), 0o644); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 
 	"vertebra/cmd/vertebra/app"
+	"vertebra/lab/release"
 )
 
 const (
@@ -22,17 +23,44 @@ const (
 	protoPackage        = "vertebra.v1"
 )
 
-// TestReleasedSurface checks that every released command, flag, route, parameter, gRPC method, field and metric exists.
+// TestReleasedSurface checks that every command, flag, route, parameter, gRPC method, field and metric of the previous
+// release exists, unless the changelog names it.
 func TestReleasedSurface(t *testing.T) {
 	t.Parallel()
 	text, err := os.ReadFile(releasedSurfaceFile)
 	if err != nil {
 		t.Fatal(err)
 	}
+	announced, err := release.ReadAnnouncements("../..")
+	if err != nil {
+		t.Fatal(err)
+	}
 	current := currentSurface(t)
-	for line := range strings.SplitSeq(strings.TrimSpace(string(text)), "\n") {
-		if _, found := slices.BinarySearch(current, strings.TrimSpace(line)); !found {
-			t.Errorf("released, but now missing or changed: %s", line)
+	for line := range strings.Lines(string(text)) {
+		line = strings.TrimSpace(line)
+		if !current.has(line) && !announced.Names(current.missingName(line)) {
+			t.Errorf("released, but now missing or changed, and the changelog does not name `%s`: %s",
+				current.missingName(line), line)
+		}
+	}
+}
+
+func TestARemovalIsAnnouncedByItsOwnName(t *testing.T) {
+	current := surface{"command vertebra bench run", "http GET /kept"}
+	for line, want := range map[string]string{
+		"command vertebra bench wipe":               "bench wipe",
+		"flag vertebra bench wipe --all bool":       "bench wipe",
+		"flag vertebra bench run --rate float":      "--rate",
+		"http GET /gone":                            "/gone",
+		"http GET /gone query _count":               "/gone",
+		"http GET /kept query _count":               "_count",
+		"rpc vertebra.v1.Deaths/List A -> B":        "List",
+		"field vertebra.v1.Request.ubrn = 1 string": "ubrn",
+		"value vertebra.v1.Kind.KIND_COVERAGE = 3":  "KIND_COVERAGE",
+		"metric vertebra_index_disk_bytes gauge":    "vertebra_index_disk_bytes",
+	} {
+		if got := current.missingName(line); got != want {
+			t.Errorf("%s: got %q, want %q", line, got, want)
 		}
 	}
 }
@@ -55,6 +83,33 @@ func currentSurface(t *testing.T) surface {
 	}
 	slices.Sort(s)
 	return slices.Compact(s)
+}
+
+// has reports whether a sorted surface has a line.
+func (s *surface) has(line string) bool {
+	_, found := slices.BinarySearch(*s, line)
+	return found
+}
+
+// missingName returns the name by which the changelog must announce that s lacks a line. A command takes its flags with
+// it, and a route its parameters.
+func (s *surface) missingName(line string) string {
+	words := strings.Fields(line)
+	switch last := len(words) - 1; words[0] {
+	case "command":
+		return strings.Join(words[2:], " ")
+	case "flag":
+		if s.has("command " + strings.Join(words[1:last-1], " ")) {
+			return words[last-1]
+		}
+		return strings.Join(words[2:last-1], " ")
+	case "http":
+		if s.has(strings.Join(words[:3], " ")) {
+			return words[last]
+		}
+		return words[2]
+	}
+	return words[1][strings.LastIndexAny(words[1], "./")+1:]
 }
 
 func (s *surface) addf(format string, args ...any) { *s = append(*s, fmt.Sprintf(format, args...)) }
