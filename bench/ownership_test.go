@@ -105,14 +105,14 @@ func TestWritesRequireTheMark(t *testing.T) {
 	}
 }
 
-func TestPrepareRejectsAReleaseWithoutMarks(t *testing.T) {
+func TestPrepareRejectsAnotherGRPCServer(t *testing.T) {
 	_, target := startNode(t, Settings{})
 	conn, err := dialGRPC(target)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer conn.close()
-	if err := requireMarks(t.Context(), conn); err == nil || !strings.Contains(err.Error(), "upgrade") {
-		t.Errorf("got %v, want advice to upgrade", err)
+	if err := conn.checkPort(t.Context()); err == nil || !strings.Contains(err.Error(), "--grpc") {
+		t.Errorf("got %v, want advice to check --grpc", err)
 	}
 }

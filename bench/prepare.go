@@ -81,7 +81,7 @@ func (p Preparation) Run(ctx context.Context) (err error) {
 	}
 	defer conn.close()
 	locator := vertebrav1.NewLocatorClient(conn.conn)
-	if err := requireMarks(ctx, conn); err != nil {
+	if err := conn.checkPort(ctx); err != nil {
 		return err
 	}
 	if err := p.setSubscribed(ctx, true); err != nil {
@@ -141,18 +141,13 @@ func (t Target) trustsGateway(ctx context.Context) (bool, error) {
 	return errors.Is(err, client.ErrNotFound), nil
 }
 
-// requireMarks fails unless the node checks marks. The first release did not, and is recognised by its lack of the
-// vaccination service, which rejects the empty request in later ones.
-func requireMarks(ctx context.Context, c *grpcConn) error {
+// checkPort fails unless the connection leads to a node's gRPC port. The loader would retry a wrong one for minutes.
+func (c *grpcConn) checkPort(ctx context.Context) error {
 	_, err := vertebrav1.NewImmunisationsClient(c.conn).ReadImmunization(ctx, &vertebrav1.ImmunizationRequest{})
-	switch status.Code(err) {
-	case codes.InvalidArgument, codes.NotFound, codes.PermissionDenied, codes.Unauthenticated:
-		return nil
-	case codes.Unimplemented:
-		return fmt.Errorf("bench: %s is not a node's gRPC port, or its release cannot protect other records: "+
-			"check --grpc, or upgrade the node", c.target.GRPC)
+	if code := status.Code(err); code == codes.Unavailable || code == codes.Unimplemented {
+		return fmt.Errorf("bench: cannot use %s as a node's gRPC port: check --grpc: %w", c.target.GRPC, err)
 	}
-	return fmt.Errorf("bench: cannot use %s as a node's gRPC port: %w", c.target.GRPC, err)
+	return nil // a node rejects the empty request
 }
 
 // openStream opens a load stream that ends before its token does. The loader then opens another.

@@ -43,7 +43,8 @@ type requestClassKey struct{}
 // A TLS handshake costs as much as ten reads, so a client that answered a backlog with handshakes would never clear it:
 //
 //   - Only a few dials are in progress at a time, and the other requests take the next free connection. net/http would
-//     dial for each of them, so every connection has an http.Transport of its own.
+//     dial for each of them, and after a stall those handshakes keep a node from recovering. Every connection therefore
+//     has an http.Transport of its own.
 //   - Requests start in order, but one that has spent half of its time in the queue goes behind all others. Otherwise
 //     every request would start just before its deadline, which closes an HTTP/1.1 connection.
 //

@@ -44,8 +44,6 @@ type session struct {
 	// refreshID is the request ID of every attempt to use refreshToken, even in a later renewal. The server counts them
 	// as one refresh.
 	refreshID string
-	// refreshLost is set if the response to one of those attempts may have been lost.
-	refreshLost bool
 }
 
 // grant is the result of a token request.
@@ -127,7 +125,7 @@ func (s *session) renew(ctx context.Context) {
 	defer s.mu.Unlock()
 	if err == nil {
 		s.accessToken, s.refreshToken, s.renewAt, s.expires = g.accessToken, g.refreshToken, g.renewAt, g.expires
-		s.refreshID, s.refreshLost, s.err = uuid.NewString(), false, nil
+		s.refreshID, s.err = uuid.NewString(), nil
 	} else {
 		pause := signInPause
 		if failure, ok := errors.AsType[*Error](err); ok {
@@ -142,14 +140,12 @@ func (s *session) renew(ctx context.Context) {
 // signIn obtains a token for the application, or refreshes or begins the user's session.
 func (s *session) signIn(ctx context.Context) (grant, error) {
 	if s.credentials.IDToken == nil {
-		g, _, err := s.requestToken(ctx, uuid.NewString(), url.Values{"grant_type": {"client_credentials"}})
-		return g, err
+		return s.requestToken(ctx, uuid.NewString(), url.Values{"grant_type": {"client_credentials"}})
 	}
 	var rejection error
 	if s.refreshToken != "" {
 		form := url.Values{"grant_type": {"refresh_token"}, "refresh_token": {s.refreshToken}}
-		g, lost, err := s.requestToken(ctx, s.refreshID, form)
-		s.refreshLost = s.refreshLost || lost
+		g, err := s.requestToken(ctx, s.refreshID, form)
 		if !errors.Is(err, ErrUnauthenticated) {
 			return g, err
 		}
@@ -159,12 +155,11 @@ func (s *session) signIn(ctx context.Context) (grant, error) {
 	if err != nil {
 		return grant{}, fmt.Errorf("client: cannot get an ID token: %w", err)
 	}
-	// An operator may have ended the session. But a node of release 0.4 or earlier also ends it for a repeated refresh,
-	// and the user is then still entitled to one.
-	if rejection != nil && idToken == s.usedIDToken && !s.refreshLost {
+	// An operator may have ended the session, so only a new ID token may begin another.
+	if rejection != nil && idToken == s.usedIDToken {
 		return grant{}, rejection
 	}
-	g, _, err := s.requestToken(ctx, uuid.NewString(), url.Values{
+	g, err := s.requestToken(ctx, uuid.NewString(), url.Values{
 		"grant_type":         {"urn:ietf:params:oauth:grant-type:token-exchange"},
 		"subject_token_type": {"urn:ietf:params:oauth:token-type:id_token"},
 		"subject_token":      {idToken},
@@ -175,16 +170,15 @@ func (s *session) signIn(ctx context.Context) (grant, error) {
 	return g, err
 }
 
-// requestToken sends a token request, with a new assertion for each attempt. lost reports that the server may have
-// issued a token that never arrived.
+// requestToken sends a token request, with a new assertion for each attempt.
 //
 // Retries are harmless: a surplus access token or session expires unused, and the server recognises a repeated refresh
 // by its request ID.
-func (s *session) requestToken(ctx context.Context, requestID string, form url.Values) (_ grant, lost bool, _ error) {
+func (s *session) requestToken(ctx context.Context, requestID string, form url.Values) (grant, error) {
 	req, err := Request{Method: http.MethodPost, Path: tokenPath, Idempotent: true}.prepare(
 		http.Header{"Content-Type": {"application/x-www-form-urlencoded"}, headerRequestID: {requestID}}, nil)
 	if err != nil {
-		return grant{}, false, err
+		return grant{}, err
 	}
 	var signedAt time.Time
 	c := &call{req: req, preferConfigured: true, sign: func(req *Request, endpoint string) error {
@@ -201,7 +195,7 @@ func (s *session) requestToken(ctx context.Context, requestID string, form url.V
 		if failure.isRejection() && failure.Response.Status < 500 {
 			failure.kind = ErrUnauthenticated
 		}
-		return grant{}, c.outcomeUnknown, failure
+		return grant{}, failure
 	}
 	body := gjson.ParseBytes(resp.Body)
 	life := time.Duration(body.Get("expires_in").Int()) * time.Second
@@ -210,7 +204,7 @@ func (s *session) requestToken(ctx context.Context, requestID string, form url.V
 		renewAt: signedAt.Add(life - life/5), expires: signedAt.Add(life),
 	}
 	if g.accessToken == "" {
-		return grant{}, true, errors.New("client: cannot sign in: the response contains no access token")
+		return grant{}, errors.New("client: cannot sign in: the response contains no access token")
 	}
-	return g, c.outcomeUnknown, nil
+	return g, nil
 }

@@ -23,10 +23,10 @@ type fakeIssuer struct {
 	refreshToken   string
 	down, loseNext bool
 	rejected       int
-	// If repeats is set, the issuer accepts lastRefresh, a refresh token and its request ID, again. loseAll drops the
-	// response to every token request.
-	repeats, loseAll bool
-	lastRefresh      string
+	// loseAll drops the response to every token request.
+	loseAll bool
+	// lastRefresh is a refresh token and its request ID, which the issuer accepts again.
+	lastRefresh string
 }
 
 func newFakeIssuer(t *testing.T, f *fakeCluster) *fakeIssuer {
@@ -42,7 +42,7 @@ func newFakeIssuer(t *testing.T, f *fakeCluster) *fakeIssuer {
 func (i *fakeIssuer) serve(w http.ResponseWriter, r *http.Request) {
 	grant, assertion := r.Form.Get("grant_type"), r.Form.Get("client_assertion")
 	refresh := r.Form.Get("refresh_token") + " " + r.Header.Get(headerRequestID)
-	repeated := i.repeats && refresh == i.lastRefresh
+	repeated := grant == "refresh_token" && refresh == i.lastRefresh
 	switch {
 	case r.URL.Path != tokenPath:
 		if time.Now().After(i.expires[r.Header.Get("Authorization")]) {
@@ -130,7 +130,7 @@ func TestUserSessionSurvivesALostRefreshButNotRevocation(t *testing.T) {
 
 		f.change(func() { i.loseNext = true })
 		time.Sleep(11 * time.Minute)
-		i.expectGrants(f, c, "refresh_token token-exchange")
+		i.expectGrants(f, c, "refresh_token")
 
 		f.change(func() { clear(i.expires); i.refreshToken = "" })
 		for range 2 {
@@ -150,7 +150,7 @@ func TestRefreshKeepsItsRequestIDUntilItSucceeds(t *testing.T) {
 	simulate(t, func(t *testing.T, f *fakeCluster) {
 		i := newFakeIssuer(t, f)
 		user := f.config.Credentials
-		i.repeats, user.IDToken, f.config.Credentials = true, StaticToken("only"), Credentials{}
+		user.IDToken, f.config.Credentials = StaticToken("only"), Credentials{}
 		c, err := f.connect().As(user)
 		if err != nil {
 			t.Fatal(err)

@@ -77,6 +77,7 @@ func TestEveryoneGetsOneNumber(t *testing.T) {
 		runStory(t, c.name, func(t *testing.T) {
 			s := newSpine(t)
 			s.loadRelatives()
+			s.arrive(c.first, "?ignore_potential_matches=yes", uuid.NewString(), 400)
 			id := uuid.NewString()
 			number := s.arrive(c.first, "", id, 201)
 			for try, query := range []string{"", ignoreAlikes}[:min(c.created+1, 2)] {

@@ -23,14 +23,12 @@ func (l *Workload) Audit(ctx context.Context) {
 		l.AddFinding(notHealed, nil, "%v", err)
 		return
 	}
-	if l.Lab.supports.operator {
-		differ, err := l.Lab.CompareReplicas(ctx)
-		if err != nil {
-			l.AddFinding(notHealed, nil, "%v", err)
-		}
-		for _, d := range differ {
-			l.AddFinding(replicasDiffer, nil, "%s", d)
-		}
+	differ, err := l.Lab.CompareReplicas(ctx)
+	if err != nil {
+		l.AddFinding(notHealed, nil, "%v", err)
+	}
+	for _, d := range differ {
+		l.AddFinding(replicasDiffer, nil, "%s", d)
 	}
 	l.readAll(ctx)
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -27,8 +26,6 @@ type Lab struct {
 	Dir    string
 	Config Config
 	Nodes  []*Node
-	// supports lists the kinds of fault injection that the binary supports.
-	supports capabilities
 
 	// networkMu guards the current cuts and links, which mirror the network file that the processes poll.
 	networkMu sync.Mutex
@@ -67,37 +64,9 @@ func WithLab(ctx context.Context, c Config, name string, run func(*Lab) error) e
 	return os.RemoveAll(dir)
 }
 
-// capabilities records whether a binary has the fault injection flags and the admin API. help is the help text of
-// serve, which lists fewer flags in older releases.
-type capabilities struct {
-	wan, disk, operator bool
-	help                string
-}
-
-// supportedFlags filters flag and value pairs, keeping those that the binary supports.
-func (c capabilities) supportedFlags(flags []string) (known []string) {
-	for i := 0; i+1 < len(flags); i += 2 {
-		if strings.Contains(c.help, flags[i]+" ") {
-			known = append(known, flags[i], flags[i+1])
-		}
-	}
-	return known
-}
-
 // newLab starts a cluster in dir and waits until all nodes are ready.
 func newLab(ctx context.Context, c Config, dir string) (_ *Lab, err error) {
-	// Detect the supported flags from the help text.
-	out, err := exec.CommandContext(ctx, c.Binary, "serve", "--help").CombinedOutput()
-	if err != nil {
-		return nil, fmt.Errorf("faults: %s serve --help: %w", filepath.Base(c.Binary), err)
-	}
-	text := string(out)
-	can := capabilities{wan: strings.Contains(text, "--wan"), disk: strings.Contains(text, "--lab-disk"), help: text}
-	if c.InventedAccesses && !strings.Contains(text, "--lab-history") {
-		return nil, fmt.Errorf("faults: %s is too old to load a history", filepath.Base(c.Binary))
-	}
-	can.wan, can.disk = can.wan && !c.Bare, can.disk && !c.Bare
-	l := &Lab{Dir: dir, Config: c, supports: can}
+	l := &Lab{Dir: dir, Config: c}
 	for k := range c.Nodes {
 		n, err := newNode(dir, fmt.Sprintf("n%d", k+1))
 		if err != nil {
@@ -143,8 +112,6 @@ func newLab(ctx context.Context, c Config, dir string) (_ *Lab, err error) {
 			return nil, errors.Join(err, l.close())
 		}
 	}
-	_, err = l.Status(ctx)
-	l.supports.operator = err == nil
 	return l, nil
 }
 
@@ -171,7 +138,7 @@ func (l *Lab) arguments(n *Node, member string, expect int) []string {
 		}
 	}
 	arguments := []string{
-		"--node-id", member, "--dc", n.DataCentre, "--data", n.DataPath(),
+		"serve", "--node-id", member, "--dc", n.DataCentre, "--data", n.DataPath(),
 		"--http", n.HTTP, "--grpc", n.GRPC, "--admin", n.Admin, "--peer", n.Peer, "--gossip", n.Gossip,
 		"--bootstrap-expect", strconv.Itoa(expect), "--join", strings.Join(join, ","), "--replicas", strconv.Itoa(l.Config.Replicas),
 		"--shards", strconv.Itoa(l.Config.Shards), "--election-timeout", l.Config.ElectionTimeout.String(),
@@ -184,13 +151,9 @@ func (l *Lab) arguments(n *Node, member string, expect int) []string {
 	if l.Config.CopyRate > 0 {
 		arguments = append(arguments, "--config", l.settingsPath())
 	}
-	if l.supports.wan {
-		arguments = append(arguments, "--wan", l.wanPath())
+	if !l.Config.Bare {
+		arguments = append(arguments, "--wan", l.wanPath(), "--lab-disk", n.disk)
 	}
-	if l.supports.disk {
-		arguments = append(arguments, "--lab-disk", n.disk)
-	}
-	arguments = append([]string{"serve"}, l.supports.supportedFlags(arguments)...)
 	if l.Config.ReadLeases != "" {
 		arguments = append(arguments, "--read-leases="+l.Config.ReadLeases)
 	}

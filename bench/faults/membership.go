@@ -72,7 +72,8 @@ func (l *Lab) Standalone(id, dataCentre string) (*Lab, error) {
 		return nil, err
 	}
 	n.Binary, n.DataCentre = l.Config.Binary, dataCentre
-	lone := &Lab{Dir: l.Dir, Config: l.Config, Nodes: []*Node{n}, supports: capabilities{help: l.supports.help}}
+	lone := &Lab{Dir: l.Dir, Config: l.Config, Nodes: []*Node{n}}
+	lone.Config.Bare = true
 	if err := n.reset(id, lone.arguments(n, id, 1)); err != nil {
 		return nil, errors.Join(err, n.Release())
 	}

@@ -121,10 +121,6 @@ func Run(ctx context.Context, c Config) (r Result, err error) {
 	first := c
 	first.Binary, first.Bare = cmp.Or(c.Upgraded, c.Binary), c.Bare || c.Mix == mixResize
 	err = WithLab(ctx, first, "faults", func(l *Lab) error {
-		mix, err := l.SupportedFaults(mix, c.Mix)
-		if err != nil {
-			return err
-		}
 		load := NewWorkload(l, c)
 		faults, err := load.runWithFaults(ctx, Plan(mix, c.Duration+c.overtime(), c.Seed))
 		if err != nil {
@@ -149,20 +145,6 @@ func Run(ctx context.Context, c Config) (r Result, err error) {
 func (l *Workload) result(faults []Fault) Result {
 	c := l.Config
 	return Result{Nodes: c.Nodes, Seed: c.Seed, Mix: c.Mix, Minimum: c.MinimumLoad, Duration: c.Duration + l.overtime, Answered: l.answered(), Faults: faults}
-}
-
-// SupportedFaults removes from a mix the faults that the binary does not support. It returns ErrUnsupported if such a fault
-// was requested by name.
-func (l *Lab) SupportedFaults(mix []string, name string) (able []string, err error) {
-	for _, sort := range mix {
-		lacks := l.supports.missingFor(sort)
-		if lacks == "" {
-			able = append(able, sort)
-		} else if sort == name {
-			return nil, fmt.Errorf("%w %s", ErrUnsupported, lacks)
-		}
-	}
-	return able, nil
 }
 
 // runWithFaults runs the clients and the fault schedule concurrently until the run is over.

@@ -204,11 +204,3 @@ func TestNamesDiffer(t *testing.T) {
 		seen[name] = true
 	}
 }
-
-func TestAnOlderBuildIsNotGivenNewerFlags(t *testing.T) {
-	can := capabilities{help: "      --node-id string   name\n      --peer string      address\n"}
-	got := strings.Join(can.supportedFlags([]string{"--node-id", "n1", "--peer-window", "3", "--peer", "127.0.0.1:1"}), " ")
-	if got != "--node-id n1 --peer 127.0.0.1:1" {
-		t.Error(got)
-	}
-}

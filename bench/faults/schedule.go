@@ -146,22 +146,6 @@ func Mixes() []string {
 // ErrMix is returned for an unknown mix.
 var ErrMix = errors.New("faults: unknown mix")
 
-// ErrUnsupported is returned if the binary does not support a requested fault.
-var ErrUnsupported = errors.New("faults: this binary has no")
-
-// missingFor returns the feature that a kind of fault needs and the binary lacks, or "".
-func (c capabilities) missingFor(sort string) string {
-	switch {
-	case sort == "cut" && !c.wan:
-		return "--wan"
-	case (sort == "disk" || sort == "hang") && !c.disk:
-		return "--lab-disk"
-	case slices.Contains([]string{"transfer", "move", "split", "broken-split", "merge", "broken-merge", mixResize, "replace", "old-folder", "empty-folder"}, sort) && !c.operator:
-		return "operator's calls"
-	}
-	return ""
-}
-
 // killAllDelay is the extra quiet time before all nodes are killed, so that there are recent writes to lose.
 const killAllDelay = 2 * time.Second
 

@@ -22,7 +22,7 @@ func TestCentresFlags(t *testing.T) {
 		t.Errorf("--quick with an explicit flag gave %+v, %v", s, err)
 	}
 	for _, arguments := range []string{
-		"--systems redis", "--systems ,", "--records 0", "--rate 0", "--measure 0s", "--warm-up -1s", "--loss 1s", "etcd",
+		"--systems unknown", "--systems ,", "--records 0", "--rate 0", "--measure 0s", "--warm-up -1s", "--loss 1s", "etcd",
 	} {
 		if _, err := parseCentres(strings.Fields(arguments)); err == nil {
 			t.Errorf("%q was accepted", arguments)

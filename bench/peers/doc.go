@@ -5,8 +5,8 @@
 //	    --clients 64 --turns 5 --seconds 5 --json FILE
 //
 // It is a separate module, so the product does not depend on those stores. Each runs as real processes on loopback:
-// Vertebra and etcd as three voters, PostgreSQL with a synchronous standby, Redis with a sync on every write, and, as a
-// baseline ("bare"), a Pebble store behind net/http. Systems that are not installed are reported and skipped.
+// Vertebra and etcd as three voters, PostgreSQL with a synchronous standby, and, as a baseline ("bare"), a Pebble store
+// behind net/http. Systems that are not installed are reported and skipped.
 //
 // With --client stream, the operations of Vertebra, etcd and PostgreSQL are batched by the same rules.
 //

@@ -131,7 +131,7 @@ func commandOf(arguments []string) (func(context.Context) error, error) {
 
 func parse(arguments []string) (s settings, err error) {
 	flags := flag.NewFlagSet("peers", flag.ContinueOnError)
-	peers := flags.String("peers", "defaults,etcd,postgres,redis,bare",
+	peers := flags.String("peers", "defaults,etcd,postgres,bare",
 		"systems to compare with; defaults is vertebra with its default shards and read leases; "+
 			"fhir-read and trace also have postgres-http, postgres-http-async and floor, and patch has postgres-http")
 	flags.StringVar(&s.Workload, "workload", workloadRead, "read, write, patch, fhir-read or trace")

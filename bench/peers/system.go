@@ -63,7 +63,7 @@ func dialOptions() []grpc.DialOption {
 	return []grpc.DialOption{grpc.WithInitialWindowSize(windowBytes), grpc.WithInitialConnWindowSize(windowBytes)}
 }
 
-// clientKind selects how clients send their operations. Redis and the bare server have only unary clients.
+// clientKind selects how clients send their operations. The bare server has only unary clients.
 type clientKind string
 
 const (
@@ -112,14 +112,12 @@ func systems(names []string, s settings) ([]system, error) {
 					async: name == "postgres-http-async", pool: min(s.pool, s.Clients), security: s.running.security,
 				})
 			}
-		case "redis":
-			all = append(all, &redis{})
 		case "bare":
 			all = append(all, &bare{})
 		case "vertebra":
 		default:
 			return nil, fmt.Errorf("there is no peer %q; there are defaults, etcd, postgres, postgres-http, "+
-				"postgres-http-async, floor, redis and bare", name)
+				"postgres-http-async, floor and bare", name)
 		}
 	}
 	return all, nil

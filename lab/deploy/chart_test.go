@@ -209,15 +209,6 @@ func TestChartDoesNotBootstrapAddedNodes(t *testing.T) {
 	}
 }
 
-// helm upgrade --reuse-values passes only the values of the installed chart.
-func TestChartAcceptsTheValuesOfItsFirstVersion(t *testing.T) {
-	got := render(t, "db", "--set=stopWaitSeconds=null,minReadySeconds=null,confirm=null,offline=null,shareMachines=null",
-		"--set=bench=null,restore=null")
-	if want := render(t, "db"); !reflect.DeepEqual(got, want) {
-		t.Errorf("got %+v\nwant %+v", got.nodes, want.nodes)
-	}
-}
-
 func TestChartRestoresEveryNode(t *testing.T) {
 	r := render(t, "db", "--set=restore.archive=/archive,restore.args={--exactly},encryption.secretName=keys",
 		"--set=backup.archive=/archive,dataCentreLabel=zone,restore.nodes.db-0=a,restore.nodes.db-1=b",

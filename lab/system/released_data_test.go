@@ -123,6 +123,11 @@ var correctedValues = regexp.MustCompile(strings.Join([]string{
 	// A partial lastUpdated is completed to an instant, and a service's fullUrl is one that its finder can read.
 	`format-[12].zip //summary-care-record/\S+ body\S+meta.lastUpdated$`,
 	`format-4.zip //directory-of-services/\S+ body.entry.\d+.fullUrl$`,
+	// Mailbox responses have only the national names.
+	`//messageexchange/\w+ body.mailboxID$`,
+	`//messageexchange/(endpointlookup|workflowsearch)/\S+ body.(queryID|results.\d+.(endpointType|address|description))$`,
+	`//messageexchange/\w+/outbox/tracking\S+ body.((message|local|workflow|partner)ID|filename)$`,
+	`//messageexchange/\w+/outbox/tracking\S+ body.(recipientOdsCode|recipientBillingEntity|isCompressed)$`,
 }, "|"))
 
 func unpackRecording(t *testing.T, file string) (dir string, rec recording) {
@@ -186,11 +191,15 @@ type offsetClock struct {
 func (c offsetClock) Now() time.Time { return time.Now().Add(c.offset) }
 
 // startSandboxAt runs a sandbox in this process, with its clock moved by offset.
-func startSandboxAt(t *testing.T, data string, offset time.Duration) (player *transcriptPlayer, stop func()) {
+func startSandboxAt(t *testing.T, data string, offset time.Duration,
+	changes ...func(*node.Deps)) (player *transcriptPlayer, stop func()) {
 	p, ports := newTestProgram(), freeAddresses(t, 3)
 	p.People = cli.SyntheticPatients
 	p.StartNode = func(ctx context.Context, s node.Settings, deps node.Deps) (*node.Running, error) {
 		s.Clock = offsetClock{offset: offset}
+		for _, change := range changes {
+			change(&deps)
+		}
 		return node.Start(ctx, s, deps)
 	}
 	ctx, cancel := context.WithCancel(t.Context())

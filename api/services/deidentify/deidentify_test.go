@@ -189,11 +189,10 @@ func TestDistribution(t *testing.T) {
 	}
 }
 
-// After a rotation, old pseudonyms still decrypt, and can be converted to the new key or another domain.
+// After a rotation, old pseudonyms still decrypt.
 func TestRotation(t *testing.T) {
 	s := newFakeShard()
 	first := s.add(t, "dars-0001", 1, false)
-	other := s.add(t, "dars-0002", 2, false)
 	old := pseudonym(t, first, deidentify.NHSNumber, "9990000018")
 	second := s.add(t, "dars-0001", 3, true)
 	newer := pseudonym(t, second, deidentify.NHSNumber, "9990000018")
@@ -203,15 +202,6 @@ func TestRotation(t *testing.T) {
 	for _, made := range []string{old, newer} {
 		if value, ok := second.Reidentify(deidentify.NHSNumber, made); !ok || value != "9990000018" {
 			t.Error("does not open after a rotation")
-		}
-		if got, ok := deidentify.Rekey(second, second, deidentify.NHSNumber, made); !ok || got != newer {
-			t.Error("not turned into the newest")
-		}
-		if got, ok := deidentify.Rekey(second, other, deidentify.NHSNumber, made); !ok || got != pseudonym(t, other, deidentify.NHSNumber, "9990000018") {
-			t.Error("not turned into the other domain's")
-		}
-		if _, ok := deidentify.Rekey(other, second, deidentify.NHSNumber, made); ok {
-			t.Error("rekeyed from a domain that it is not of")
 		}
 	}
 	if _, ok := first.Reidentify(deidentify.NHSNumber, newer); ok {

@@ -175,14 +175,3 @@ func (d *Domain) People(q Request) (people []fhir.Number) {
 	}
 	return people
 }
-
-// Rekey converts a pseudonym to the newest key of the same or another domain, without exposing the value. It
-// deliberately has no route, because clients must not link domains.
-func Rekey(from, to *Domain, t Type, pseudonym string) (string, bool) {
-	value, ok := from.Reidentify(t, pseudonym)
-	if !ok {
-		return "", false
-	}
-	made, ok := to.AppendPseudonym(nil, t, value)
-	return string(made), ok
-}

@@ -68,8 +68,10 @@ func (s *server) CreatePatient(ctx context.Context, r *vertebrav1.CreatePatientR
 		if err != nil {
 			return fhir.Response{}, err
 		}
-		// Earlier releases ignored the parameter here, so an invalid value counts as false.
-		newcomer.ignorePotential, _ = ParseIgnorePotential(r.GetIgnorePotentialMatches())
+		newcomer.ignorePotential, err = ParseIgnorePotential(r.GetIgnorePotentialMatches())
+		if err != nil {
+			return fhir.Response{}, err
+		}
 		return s.create(ctx, c, newcomer, body.GetData())
 	})
 }

@@ -422,7 +422,7 @@ func TestRegistry(t *testing.T) {
 	if err != nil || len(found) != 1 || found[0].ID != "X26ABC1" {
 		t.Fatal(found, err)
 	}
-	if text := string(FormatV2.Addresses(found, "q", "")); !strings.Contains(text, `"address":"X26ABC1"`) || strings.Contains(text, "secret") {
+	if text := string(FormatV2.Addresses(found, "q", "")); !strings.Contains(text, `"mailbox_id":"X26ABC1"`) || strings.Contains(text, "secret") {
 		t.Fatal(text)
 	}
 	all, err := Addresses(s, Address{})

@@ -14,7 +14,7 @@ const (
 	SearchPath = "workflowsearch"
 )
 
-// Format is a version of the API's JSON. A field that an earlier release named differently appears under both names.
+// Format is a version of the API's JSON.
 type Format uint8
 
 // The formats.
@@ -69,7 +69,7 @@ func (f Format) Handshake(mailbox string) []byte {
 	if f == FormatV2 {
 		return nil
 	}
-	return members{"mailboxId": mailbox, "mailboxID": mailbox}.json()
+	return members{"mailboxId": mailbox}.json()
 }
 
 // Acknowledged renders the response to an acknowledgement, which is empty in FormatV2.
@@ -77,7 +77,7 @@ func (f Format) Acknowledged(id string) []byte {
 	if f == FormatV2 {
 		return nil
 	}
-	return members{"messageId": id, "messageID": id}.json()
+	return members{"messageId": id}.json()
 }
 
 // Sent renders the response to a message or its first chunk.
@@ -135,17 +135,14 @@ func (f Format) Count(n int, all bool, internalID string) []byte {
 func (f Format) Addresses(found []Address, queryID, next string) []byte {
 	results := make([]members, len(found))
 	for i, a := range found {
-		results[i] = members{"address": a.ID, "description": a.Name, "endpoint_type": "MESH"}
+		results[i] = members{"endpoint_type": "MESH"}
 		if f == FormatV2 {
 			results[i]["mailbox_id"], results[i]["mailbox_name"] = a.ID, a.Name
 		} else {
-			results[i]["endpointType"] = "MESH"
+			results[i]["address"], results[i]["description"] = a.ID, a.Name
 		}
 	}
 	all := members{"query_id": queryID, "results": results}
-	if f == FormatV1 {
-		all["queryID"] = queryID
-	}
 	if next != "" {
 		all["links"] = members{"next": next}
 	}
@@ -189,9 +186,6 @@ func (f Format) Tracking(m Message, from, to Mailbox) []byte {
 		"sender": m.From, "senderName": from.Name, "senderOdsCode": from.ODS, "senderOrgCode": from.Organisation, "senderOrgName": "",
 		"recipient": m.To, "recipientName": to.Name, "meshRecipientOdsCode": to.ODS, "recipientOrgCode": to.Organisation, "recipientOrgName": "",
 		"chunkCount": m.Chunks, "contentEncoding": encoding, "checksum": m.Checksum, "addressType": addressType, "version": controlVersion,
-
-		"messageID": m.ID, "localID": m.LocalID, "workflowID": m.Workflow, "partnerID": m.PartnerID, "filename": m.FileName,
-		"recipientOdsCode": to.ODS, "recipientBillingEntity": to.BillingEntity, "isCompressed": m.Gzip,
 	}.json()
 }
 

@@ -64,10 +64,6 @@ func Release(ctx context.Context, c faults.Config, who PharmacyConfig) (r Releas
 		}
 	}
 	err = faults.WithLab(ctx, c, "release", func(l *faults.Lab) error {
-		mix, err := l.SupportedFaults(mix, c.Mix)
-		if err != nil {
-			return err
-		}
 		signer, err := prescribing.NewSigner(time.Now())
 		if err != nil {
 			return err

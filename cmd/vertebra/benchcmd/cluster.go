@@ -138,7 +138,7 @@ func (p *benchProgram) scenarioCommand(one scenario) *cobra.Command {
 	cmd.RunE = cli.WithSettings(p.Program, describe, func(ctx context.Context, s scenarioSettings, config faultlab.Config) error {
 		config.Progress = func(line string) { fmt.Fprintf(p.Stderr, "  %s\n", line) }
 		seen, err := one.run(ctx, s, config)
-		if errors.Is(err, faultlab.ErrMix) || errors.Is(err, faultlab.ErrUnsupported) {
+		if errors.Is(err, faultlab.ErrMix) {
 			return &cli.StatusError{Status: cli.ExitUsage, Err: &cli.SettingError{Name: "mix", Reason: err.Error()}}
 		}
 		if seen == nil || reflect.ValueOf(seen).IsZero() { // the run failed before it had any results

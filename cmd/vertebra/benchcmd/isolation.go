@@ -70,7 +70,7 @@ Exit status: 0 success, 1 stopped, 2 usage error, 3 a request failed or an overl
 			f.Duration("each", 3*time.Second, "duration of each baseline measurement: write capacity, and reads without other work")
 			f.Duration("steady", 0, "how long to wait after the first load")
 			f.Bool("across-centres", false, "put the nodes in three simulated data centres, and add searches")
-			f.String("old-binary", "", "another vertebra to compare with")
+			f.String("old-binary", "", "binary of this or the previous release to compare with")
 		},
 		check: func(s *scenarioSettings, f *cli.SettingErrors) {
 			for _, check := range checks {

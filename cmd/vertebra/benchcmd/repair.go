@@ -55,7 +55,7 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 requests failed.`,
 			f.Float64Slice("bulk-share", []float64{background.DefaultShare}, "values of the nodes' bulk-share")
 			f.Duration("patience", 2*time.Hour, "longest wait for a recovery, or for background work")
 			f.Bool("across-centres", false, "add one-way delays of 10, 20 and 35 ms between three data centres")
-			f.String("old-binary", "", "an earlier release to compare with")
+			f.String("old-binary", "", "binary of this or the previous release to compare with")
 		},
 		check: func(s *scenarioSettings, f *cli.SettingErrors) {
 			for _, check := range checks {

@@ -66,7 +66,7 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 a run failed or is void.`,
 				f.Duration("for", time.Minute, "how long each run lasts")
 				f.String("mix", "all", "faults: "+strings.Join(faultlab.Mixes(), ", "))
 				f.Bool("read-leases", true, "whether the nodes use read leases")
-				f.String("old-binary", "", "older binary that bootstraps the cluster, which is upgraded before the run")
+				f.String("old-binary", "", "binary of the previous release that bootstraps the cluster, which is upgraded before the run")
 				f.Float64("min-load", 50, "minimum completed operations per second for a valid run")
 			},
 			check: func(s *scenarioSettings, f *cli.SettingErrors) {
@@ -155,7 +155,7 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 requests failed.`,
 			},
 			flags: func(f *pflag.FlagSet) {
 				steadyClients(f)
-				f.String("old-binary", "", "older binary that every second node runs until it is restarted")
+				f.String("old-binary", "", "binary of the previous release that every second node runs until it is restarted")
 			},
 			check: func(s *scenarioSettings, f *cli.SettingErrors) {
 				times(s, f)
@@ -217,8 +217,7 @@ Exit status: 0 success, 1 error or no recovery, 2 invalid usage, 3 a stale read.
 			name: "idle", section: clusterMeasurements,
 			short: "Measure the resource use of an idle cluster with many shards", nodes: 1, voters: 1,
 			long: `The command starts a local cluster of 'vertebra serve' processes and sends it no requests. The
-connection count is the number of inbound peer connections per node. An older --binary receives
-only the flags that it supports.`,
+connection count is the number of inbound peer connections per node.`,
 			defaults: map[string]string{"shards": "100"},
 			flags: func(f *pflag.FlagSet) {
 				patience(f)

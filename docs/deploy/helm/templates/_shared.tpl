@@ -3,13 +3,6 @@ app.kubernetes.io/name: vertebra
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end }}
 
-{{/* Sets the values that "helm upgrade --reuse-values" leaves out for a release of chart 0.1, as values.yaml does. */}}
-{{- define "vertebra.completeValues" -}}
-{{- range $name, $value := dict "stopWaitSeconds" 3600 "minReadySeconds" 30 "confirm" dict "offline" dict "restore" dict }}
-  {{- if not (hasKey $.Values $name) }}{{ $_ := set $.Values $name $value }}{{ end }}
-{{- end }}
-{{- end }}
-
 {{/* Is not empty while Jobs need the nodes' volumes, so that no node runs. */}}
 {{- define "vertebra.stopped" -}}
 {{- if or .Values.offline.args .Values.restore.archive }}true{{ end }}

@@ -1,4 +1,3 @@
-{{- include "vertebra.completeValues" . -}}
 {{- if and .Values.backup.archive (not (include "vertebra.stopped" .)) -}}
 # The cluster takes its own backups and ships its log between them, so this Job only stores the schedule.
 apiVersion: batch/v1

@@ -1,4 +1,3 @@
-{{- include "vertebra.completeValues" . -}}
 {{- if .Values.offline.args -}}
 {{- $claim := printf "data-%s-%d" .Release.Name (int .Values.offline.node) -}}
 # Runs a command such as recover or backup restore on a stopped node's volume.

@@ -1,4 +1,3 @@
-{{- include "vertebra.completeValues" . -}}
 {{- if .Values.restore.archive -}}
 {{- if .Values.offline.args }}{{ fail "restore.archive and offline.args cannot both be set" }}{{ end }}
 {{- $centres := deepCopy (.Values.restore.nodes | default dict) }}

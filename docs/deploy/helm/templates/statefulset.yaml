@@ -1,4 +1,3 @@
-{{- include "vertebra.completeValues" . -}}
 {{- include "vertebra.checkBootstrap" . -}}
 {{- include "vertebra.checkUpgrade" . -}}
 apiVersion: apps/v1
