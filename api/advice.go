@@ -3,10 +3,14 @@ package api
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
+	"vertebra/api/framework/access"
+	"vertebra/api/framework/txn"
 	"vertebra/cluster/placement"
 	"vertebra/consensus/pacing"
+	"vertebra/storage/record"
 )
 
 // Advise keeps the services' notes for the cluster's status up to date, until ctx is done. It must follow Open.
@@ -44,4 +48,25 @@ func (n *Node) Advise(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// hasPrescribers reports whether an application is registered with a scope that lets its users prescribe.
+func (e *Edge) hasPrescribers(ctx context.Context) (bool, error) {
+	applications, err := e.config.Cluster.ControlRecords(ctx, record.Applications)
+	if err != nil {
+		return false, err
+	}
+	prescribes := func(scope string) bool {
+		return strings.HasSuffix(scope, ":fhir-prescribing") || strings.HasSuffix(scope, ":electronic-prescriptions")
+	}
+	for _, rec := range applications {
+		application, err := txn.DecodeJSON[access.Client](rec)
+		if err != nil {
+			return false, err
+		}
+		if slices.ContainsFunc(application.Scopes, prescribes) {
+			return true, nil
+		}
+	}
+	return false, nil
 }

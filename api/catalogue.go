@@ -9,6 +9,7 @@ import (
 	"vertebra/api/framework/visibility"
 	"vertebra/api/server/delivery"
 	"vertebra/api/server/edge"
+	"vertebra/api/server/revoked"
 	"vertebra/storage/record"
 )
 
@@ -36,6 +37,7 @@ func catalogueOf(all edge.Services) service.Catalogue {
 // serverRecords declares the tables that belong to no service.
 func serverRecords() []service.RecordType {
 	return append(systemsRegister().RecordTypes(),
+		revoked.RecordType(),
 		service.RecordType{Table: record.RateLimits, Description: "limits and quotas"}.
 			Kept(service.KeptAsConfiguration()),
 		service.InternalTables("the state of the cluster and of a sandbox", record.Settings, record.Seeds).

@@ -30,6 +30,9 @@ const (
 
 // histories returns the types of line in a generated history that are not FHIR.
 func histories(e *Edge, prescribing operations.Config) []locator.History {
+	if e.config.Synthetic { // no CA has issued the cards of synthetic prescribers
+		prescribing.Signatures.Authorities = nil
+	}
 	prescriptions := locator.History{
 		Type: load.PrescriptionHistory, Scope: load.HistoryScope, Load: prescribing.LoadHistory,
 		Counterpart: service.Counterpart{Service: "prescriptions", Operation: "ProcessMessage"},

@@ -65,7 +65,7 @@ func services(e *Edge) edge.Services {
 	isWithheld := func(ctx context.Context, s systems.Subscription) (bool, error) {
 		return e.Deliverer.WithholdsSubscription(ctx, s) // the Deliverer does not exist yet
 	}
-	prescribing := operations.Config{Signatures: e.config.Signatures, Version: release.Tag}
+	prescribing := operations.Config{Signatures: e.config.Signatures, Version: release.Tag, HasPrescribers: e.hasPrescribers}
 	all := e.List(
 		patients,
 		e.Mount(summaries.New),

@@ -31,6 +31,12 @@ type cardRig struct {
 // Roots implements message.Authorities.
 func (r *cardRig) Roots() *x509.CertPool { return r.roots }
 
+// HasCRL implements message.Authorities.
+func (r *cardRig) HasCRL(*x509.Certificate) bool { return true }
+
+// Lacks implements message.Authorities.
+func (r *cardRig) Lacks() string { return "" }
+
 // Revoked implements message.Authorities.
 func (r *cardRig) Revoked(c *x509.Certificate) time.Time { return r.revoked[c.SerialNumber.Int64()] }
 

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"vertebra/bench/meter"
+	"vertebra/bench/prescribing"
 	"vertebra/lab/freeport"
 	"vertebra/lab/labdisk"
 	"vertebra/lab/wan"
@@ -91,6 +92,9 @@ func newLab(ctx context.Context, c Config, dir string) (_ *Lab, err error) {
 			return nil, errors.Join(err, l.close())
 		}
 	}
+	if err := prescribing.WriteAuthority(l.Dir); err != nil {
+		return nil, errors.Join(err, l.close())
+	}
 	if c.Secure {
 		if err := l.issueCertificates(ctx); err != nil {
 			return nil, errors.Join(err, l.close())
@@ -143,6 +147,7 @@ func (l *Lab) arguments(n *Node, member string, expect int) []string {
 		"--bootstrap-expect", strconv.Itoa(expect), "--join", strings.Join(join, ","), "--replicas", strconv.Itoa(l.Config.Replicas),
 		"--shards", strconv.Itoa(l.Config.Shards), "--election-timeout", l.Config.ElectionTimeout.String(),
 	}
+	arguments = append(arguments, prescribing.AuthorityFlags(l.Dir)...)
 	if l.Config.Secure {
 		arguments = append(arguments, "--certs", l.certsPath(), "--public-url", "https://"+n.HTTP)
 	} else {

@@ -13,6 +13,7 @@ import (
 	"errors"
 	"fmt"
 	"math/big"
+	"path/filepath"
 	"time"
 
 	"github.com/tidwall/gjson"
@@ -30,7 +31,7 @@ type Signer struct {
 // keyBits is small, because signing competes for CPU time with the server under test.
 const keyBits = 1024
 
-// NewSigner makes a key and a certificate that is good for a year.
+// NewSigner makes a key and a certificate that is good for a year. The CA of [WriteAuthority] issues it.
 func NewSigner(now time.Time) (*Signer, error) {
 	key, err := rsa.GenerateKey(rand.Reader, keyBits)
 	if err != nil {
@@ -40,11 +41,29 @@ func NewSigner(now time.Time) (*Signer, error) {
 		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "made up"},
 		NotBefore: now.Add(-time.Hour), NotAfter: now.AddDate(1, 0, 0),
 	}
-	der, err := x509.CreateCertificate(rand.Reader, form, form, &key.PublicKey, key)
+	ca, caKey, err := authority()
+	if err != nil {
+		return nil, err
+	}
+	der, err := x509.CreateCertificate(rand.Reader, form, ca, &key.PublicKey, caKey)
 	if err != nil {
 		return nil, fmt.Errorf("prescribing: %w", err)
 	}
 	return &Signer{key, base64.StdEncoding.EncodeToString(der)}, nil
+}
+
+// ReadCard returns the prescriber's certificate and key from a directory that vertebra certs dev has filled, in the form
+// that [ParseSigner] takes.
+func ReadCard(dir string) ([]byte, error) {
+	var text []byte
+	for _, name := range []string{"prescriber.pem", "prescriber.key"} {
+		blocks, err := pemfile.Blocks(filepath.Join(dir, name))
+		if err != nil {
+			return nil, err
+		}
+		text = append(text, pemfile.Encode(blocks...)...)
+	}
+	return text, nil
 }
 
 // ParseSigner returns the signer for a certificate and its RSA key, which are together in PEM form.

@@ -110,7 +110,7 @@ func (p *Profile) Mailbox() call.Mailbox {
 	return call.Mailbox{ID: "BENCH" + p.ID, Password: p.MailboxSecret, Key: p.MailboxSecret}
 }
 
-// Signer returns the signer of prescriptions. If p is nil or has no Prescriber, its certificate is self-signed.
+// Signer returns the signer of prescriptions. If p is nil or has no Prescriber, only a benchmark's own cluster trusts it.
 func (p *Profile) Signer() (*prescribing.Signer, error) {
 	if p == nil || p.Prescriber == "" {
 		return prescribing.NewSigner(time.Now())

@@ -16,6 +16,10 @@ join: ["n1.vertebra.example:7946", "n2.vertebra.example:7946", "n3.vertebra.exam
 
 data: /var/lib/vertebra
 certs: /etc/vertebra/certs
+# The CAs of prescribers' cards, and a revocation list for each. Until both files exist, the node
+# rejects new prescriptions and serves everything else.
+prescribers-ca: /etc/vertebra/certs/prescribers-ca.pem
+prescribers-crl: /etc/vertebra/certs/prescribers-crl.pem
 # Clients present tokens from /oauth2/token. Use "gateway" behind an API gateway that authenticates them.
 access: strict
 

@@ -138,11 +138,11 @@ def print_records(clinician: Caller, patient: JSON) -> None:
 
 def sign(signed_info: bytes) -> bytes:
     """Returns the prescriber's XML signature. In production, a smartcard holds the key."""
-    key = serialization.load_pem_private_key(Path("prescriber.key").read_bytes(), password=None)
+    key = serialization.load_pem_private_key(Path("certs/prescriber.key").read_bytes(), password=None)
     if not isinstance(key, rsa.RSAPrivateKey):
         raise TypeError("prescriber.key is not an RSA key")
     signature = key.sign(signed_info, padding.PKCS1v15(), hashes.SHA256())
-    certificate = ssl.PEM_cert_to_DER_cert(Path("prescriber.pem").read_text())
+    certificate = ssl.PEM_cert_to_DER_cert(Path("certs/prescriber.pem").read_text())
     return (
         b'<Signature xmlns="http://www.w3.org/2000/09/xmldsig#">%b<SignatureValue>%b</SignatureValue>'
         b"<KeyInfo><X509Data><X509Certificate>%b</X509Certificate></X509Data></KeyInfo></Signature>"

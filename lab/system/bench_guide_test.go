@@ -42,21 +42,23 @@ func TestBenchmarkingGuide(t *testing.T) {
 	testenv.RequireLong(t)
 	t.Parallel()
 	binary, dir, n := builtBinary(t), newGuideTrial(t).dir, newSecureNode(t, "n1")
-	serveProcess(t, binary, n, "--bootstrap-expect", "1", "--certs", filepath.Join(dir, "certs"), "--access", "strict",
-		"--prescribers-ca", filepath.Join(dir, "prescribers-ca.pem"))
+	serveProcess(t, binary, n, "--bootstrap-expect", "1", "--certs", filepath.Join(dir, "certs"), "--access", "strict")
 	n.awaitReady(t)
 
-	// Without a prescriber, the profile is still good for reads.
+	// With a prescriber whom the node does not trust, the profile is still good for reads.
 	first, target := benchNode{dir: dir}, " --profile DIR/profile.json --certs DIR/certs --http "+n.http
-	first.command(t, 0, "repeat the command with --prescriber", "bench prepare --people 16 --admin "+n.admin+target)
+	runIn(t, dir, "bash", "-c", "umask 077; "+binary+" certs dev --out other --nodes n1; cat other/prescriber.* >signer.pem")
+	first.command(t, 0, "repeat the command with --prescriber", "bench prepare --people 16 --prescriber DIR/signer.pem --admin "+n.admin+target)
 	first.command(t, 0, " 0 failed", "bench run --workload reads --clients 1 --warm-up 0s --turns 1 --measure 1ns"+target)
 
 	guide := string(resultOf(os.ReadFile("../../docs/guides/benchmarking.md")).must(t))
 	_, guide, _ = strings.Cut(guide, "## Prepare a deployed cluster")
-	runIn(t, dir, "bash", "-c", "umask 077; cat prescriber.pem prescriber.key >signer.pem")
+	if err := os.Remove(filepath.Join(dir, "profile.json")); err != nil {
+		t.Fatal(err)
+	}
 	for _, block := range shellPattern.FindAllStringSubmatch(guide, -1) {
 		// Without --allow-remote, an address that is not replaced here is rejected.
-		commands := strings.NewReplacer("\\\n", "", "--allow-remote", "", "100000", "64 --prescriber signer.pem",
+		commands := strings.NewReplacer("\\\n", "", "--allow-remote", "", "100000", "64",
 			"n1.example:8080", n.http, "n2.example:8080", n.http, "n1.example:9090", n.grpc, "n1.example:7070", n.admin,
 			"2030-01-31T09:00:00Z", time.Now().Format(time.RFC3339)).Replace(block[1])
 		var wg sync.WaitGroup

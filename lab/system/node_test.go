@@ -215,7 +215,7 @@ func TestServeNeverOpensTheSandbox(t *testing.T) {
 	}
 }
 
-// The prescriber CAs and CRLs come from files, and a node warns if either is not configured.
+// The prescriber CAs and CRLs come from files, and a node warns if either is missing.
 func TestPrescriberTrustSettings(t *testing.T) {
 	made := filepath.Join(t.TempDir(), "certs")
 	if err := certs.Make(made, certs.Options{Nodes: []string{"n1"}, Validity: time.Hour, Now: time.Now(), Random: rand.Reader}); err != nil {
@@ -226,10 +226,10 @@ func TestPrescriberTrustSettings(t *testing.T) {
 		known    bool
 		wantText string
 	}{
-		"":                                    {0, false, "not checked against a CA"},
-		filepath.Join(made, "clients-ca.pem"): {0, true, "not checked for revocation"},
+		"":                                    {0, true, "until you install the prescribers' CAs"},
+		filepath.Join(made, "clients-ca.pem"): {0, true, "until you install the CRLs"},
 		filepath.Join(made, "clients-ca.key"): {cli.ExitFailed, false, "--prescribers-ca: "},
-		filepath.Join(made, "another-ca.pem"): {cli.ExitFailed, false, "--prescribers-ca: "},
+		filepath.Join(made, "another-ca.pem"): {0, true, "another-ca.pem"},
 	} {
 		p := newTestProgram()
 		ctx, cancel := context.WithCancel(t.Context())

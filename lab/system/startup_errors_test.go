@@ -38,8 +38,6 @@ func TestTemporaryStartupErrorsAllowRestart(t *testing.T) {
 		"certificates that expired":       {[]string{"--certs", folder(func(o *certs.Options) { o.Now = o.Now.Add(-48 * time.Hour) })}, cli.ExitFailed, "valid from"},
 		"the time":                        {[]string{"--certs", folder(func(o *certs.Options) { o.Now = o.Now.Add(48 * time.Hour) })}, cli.ExitFailed, "valid from"},
 		"the operators' authority":        {[]string{"--certs", halfCopied, "--admin", "192.0.2.1:7070"}, cli.ExitFailed, "--admin: "},
-		"who certifies prescribers":       {[]string{"--prescribers-ca", later}, cli.ExitFailed, "--prescribers-ca: "},
-		"whom they revoked":               {[]string{"--prescribers-ca", filepath.Join(good, "clients-ca.pem"), "--prescribers-crl", later}, cli.ExitFailed, "--prescribers-ca: "},
 		"the key file":                    {[]string{"--encryption-key-file", later}, cli.ExitFailed, "--encryption-key-file: "},
 		"the key service":                 {[]string{"--encryption-key-command", "exit 1"}, cli.ExitFailed, "--encryption-key-command: "},
 		"nothing, a setting is wrong":     {[]string{"--replicas", "0"}, cli.ExitUsage, "--replicas: "},

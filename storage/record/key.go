@@ -308,9 +308,11 @@ const (
 	// Retention holds the retention periods that operators have set, and the progress of the jobs that expire and erase
 	// records. It is in the control group.
 	Retention Table = 157
+	// Revocations holds the revoked certificates of prescribers, and their CAs. It is in the control group.
+	Revocations Table = 158
 	// LastTable is the highest table owned by a service. A node serves remote reads only for tables up to its own
 	// release's LastTable, so a higher table would appear empty during a rolling upgrade.
-	LastTable = Retention
+	LastTable = Revocations
 
 	// OutboxCursors holds the position of the last event that a shard's outbox has delivered. Subject is internal to
 	// the shard; Rest is empty. This table and the next five belong to package cluster.

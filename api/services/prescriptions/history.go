@@ -18,6 +18,8 @@ type History struct {
 	Person record.Subject
 	// Messages are in order of arrival, and none is in the future.
 	Messages []PastMessage
+	// Untrusted makes every release after those messages fail, as for an invalid signature.
+	Untrusted bool
 }
 
 // PastMessage is a validated message and the time at which it arrived.
@@ -93,7 +95,22 @@ func (h *History) replay(o *overlay, version uint64, now time.Time) (purged bool
 			return false, err
 		}
 	}
+	if h.Untrusted {
+		if err := o.run(h.Person, h.distrust); err != nil {
+			return false, err
+		}
+	}
 	return h.runTimers(o, now)
+}
+
+// distrust marks the prescription's signature as invalid.
+func (h *History) distrust(tx *txn.Tx) error {
+	p, found, err := load(tx, h.ID.key(h.Person))
+	if found {
+		p.SignatureFails = true
+		p.save(tx)
+	}
+	return err
 }
 
 // runTimers runs the timers that are due until now, except the purge, and reports whether that is due.

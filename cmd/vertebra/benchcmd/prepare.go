@@ -73,8 +73,8 @@ or merged. Flags that you omit then keep their values from the profile.`,
 	flags.Uint64("seed", 1, "random seed for the patients")
 	flags.Bool("national-density", false, cli.NationalDensityUsage)
 	flags.Bool("skip-vaccinations", false, "load no vaccinations, which only the workloads care and whole-spine need")
-	flags.String("prescriber", "", "PEM file with the certificate and RSA key that sign prescriptions; "+
-		"needed if nodes have --prescribers-ca")
+	flags.String("prescriber", "", "PEM file with the certificate and RSA key that sign prescriptions "+
+		"(default prescriber.pem and prescriber.key in --certs)")
 	flags.Bool("remove", false, "unregister the profile's callers and delete its subscription; the patients remain")
 	cmd.RunE = cli.WithSettings(p.Program, func(s *prepareSettings) (files prepareFiles, _ error) {
 		var f cli.SettingErrors
@@ -132,6 +132,11 @@ func (s *prepareSettings) openProfile(f *cli.SettingErrors, flags *pflag.FlagSet
 		}
 		f.Check(err == nil, "prescriber", "%v", err)
 		p.Prescriber = string(pem)
+	}
+	if p.Prescriber == "" && s.Access.Certs != "" {
+		card, err := prescribing.ReadCard(s.Access.Certs)
+		f.Check(err == nil || errors.Is(err, os.ErrNotExist), "certs", "%v", err)
+		p.Prescriber = string(card)
 	}
 	return p
 }

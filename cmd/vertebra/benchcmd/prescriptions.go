@@ -27,6 +27,7 @@ type prescriptionSettings struct {
 	Seconds    int    `koanf:"seconds"`
 	WarmUp     int    `koanf:"warm-up"`
 	JSON       string `koanf:"json"`
+	Prescriber string `koanf:"prescriber-certs"`
 }
 
 func (p *benchProgram) benchPrescriptionsCommand() *cobra.Command {
@@ -35,10 +36,13 @@ func (p *benchProgram) benchPrescriptionsCommand() *cobra.Command {
 		Short: "Benchmark prescription orders, releases by ID, nominated releases and the tracker",
 		Long: `Benchmark prescription orders, releases by ID, nominated releases and the tracker.
 
-The node must run 'vertebra serve --access gateway'. With --load, the command first orders
---held synthetic prescriptions over HTTP; otherwise they must already exist. Each client sends
-its next request as soon as it receives a response. A nominated release returns up to 25
-prescriptions, each updated on its patient's shard.
+The node must run 'vertebra serve --access gateway', and trust the prescriber. Run 'vertebra
+certs dev', give the node its --prescribers-ca and --prescribers-crl, and name the directory in
+--prescriber-certs.
+
+With --load, the command first orders --held synthetic prescriptions over HTTP; otherwise they
+must already exist. Each client sends its next request as soon as it receives a response. A
+nominated release returns up to 25 prescriptions, each updated on its patient's shard.
 
 Exit status: 0 success, 1 error, 2 invalid usage, 3 incorrect responses.`,
 		Args: cobra.NoArgs,
@@ -55,6 +59,7 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 incorrect responses.`,
 	flags.Int("clients", 4, "number of concurrent clients, up to 1024")
 	flags.Int("seconds", 10, "seconds to measure each operation; 0 skips measuring")
 	flags.Int("warm-up", 2, "seconds that each operation runs before it is measured")
+	flags.String("prescriber-certs", "", "directory with the prescriber.pem and prescriber.key that sign the orders")
 	flags.String("json", "", "write the results to this file")
 	cmd.RunE = cli.WithSettings(p.Program, (*prescriptionSettings).validate, p.runPrescriptions)
 	return cmd
@@ -78,8 +83,20 @@ func (s *prescriptionSettings) validate() (bench.PrescriptionSettings, error) {
 	}, errors.Join(f...)
 }
 
+// signer returns the prescriber. Without a directory, only a sandbox accepts its signatures.
+func (s *prescriptionSettings) signer() (*prescribing.Signer, error) {
+	if s.Prescriber == "" {
+		return prescribing.NewSigner(time.Now())
+	}
+	card, err := prescribing.ReadCard(s.Prescriber)
+	if err != nil {
+		return nil, err
+	}
+	return prescribing.ParseSigner(card)
+}
+
 func (p *benchProgram) runPrescriptions(ctx context.Context, s prescriptionSettings, how bench.PrescriptionSettings) (err error) {
-	if how.Signer, err = prescribing.NewSigner(time.Now()); err != nil {
+	if how.Signer, err = s.signer(); err != nil {
 		return err
 	}
 	if s.Load {

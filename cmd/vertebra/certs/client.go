@@ -9,9 +9,11 @@ import (
 )
 
 // Names of the key pairs that commands present: Gateway on the client ports, and Operator on the admin port.
+// Prescriber signs prescriptions.
 const (
-	Gateway  = "gateway"
-	Operator = "operator"
+	Gateway    = "gateway"
+	Operator   = "operator"
+	Prescriber = "prescriber"
 )
 
 // Client returns the TLS configuration for a command that connects to a node. It trusts clients-ca.pem in dir and

@@ -9,13 +9,14 @@
 //	NODE-server.pem, .key     presented to clients; if absent, the client ports do not use TLS
 //	operators-ca.pem          CA for operators; if present, the admin port requires mutual TLS
 //	*-crl.pem                 optional revocation lists (CRLs), signed by the matching CA
+//	prescribers-ca.pem        CA for prescribers' cards, which also needs its CRL; see [Signers]
 //	gossip.keys               gossip keys, in the format of membership.ParseKeys
 //	*-ca.key                  private keys of the CAs; not needed on nodes
 //	gateway.pem, .key         a client's key pair; not needed on nodes
 //	operator.pem, .key        an operator's key pair; not needed on nodes
+//	prescriber.pem, .key      a prescriber's card; not needed on nodes
 //
-// In a generated directory, the client CA also signs NODE-server.pem. [Signers] loads the CA and CRL files for
-// prescribers, which are outside the directory.
+// In a generated directory, the client CA also signs NODE-server.pem.
 //
 // Invariants:
 //   - Nodes and clients have separate CAs, so that a client cannot impersonate a node.

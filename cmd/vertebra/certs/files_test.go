@@ -259,6 +259,7 @@ func TestRevocationFollowsIssuers(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		connections := newAuthority(dir+"/ca", dir+"/crl", slog.New(slog.DiscardHandler))
 		// The second file is truncated, so it changes nothing.
 		for _, lists := range []string{test.lists, listOf(t, cards, under(cards), early) + test.lists[:100]} {
 			writeText(t, dir+"/crl", lists)
@@ -266,7 +267,7 @@ func TestRevocationFollowsIssuers(t *testing.T) {
 				t.Errorf("%s: revoked from %v, want %v", name, got, test.want)
 			}
 			chains, err := card.certificate.Verify(x509.VerifyOptions{Roots: signers.Roots()})
-			if got := signers.by.get().trusts(chains); err != nil || got != test.want.IsZero() {
+			if got := connections.get().trusts(chains); err != nil || got != test.want.IsZero() {
 				t.Errorf("%s: a connection is trusted: %v, %v", name, got, err)
 			}
 		}

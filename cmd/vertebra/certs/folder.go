@@ -125,7 +125,7 @@ func newPair(certificateFile, keyFile string, log *slog.Logger, check func(*x509
 }
 
 func (f *Directory) authority(name string, log *slog.Logger) *authority {
-	return newAuthority(f.path(name+"-ca.pem"), f.path(name+"-crl.pem"), false, log)
+	return newAuthority(f.path(name+"-ca.pem"), f.path(name+"-crl.pem"), log)
 }
 
 func (f *Directory) path(name string) string { return filepath.Join(f.dir, name) }

@@ -1,8 +1,10 @@
 package certs
 
 import (
+	"crypto"
 	"crypto/ecdsa"
 	"crypto/elliptic"
+	"crypto/rsa"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/base64"
@@ -15,6 +17,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"vertebra/api/framework/pemfile"
@@ -29,6 +32,8 @@ type Options struct {
 	Hosts []string
 	// Operators adds an operator CA and one operator certificate, which enables TLS on the admin port.
 	Operators bool
+	// Prescribers adds a CA for prescribers, its CRL and one card.
+	Prescribers bool
 	// Validity is how long after Now the certificates expire. They are backdated by an hour to allow for clock skew.
 	Validity time.Duration
 	Now      time.Time
@@ -51,7 +56,8 @@ func Make(dir string, o Options) error {
 }
 
 // Extend uses the CAs of a directory that [Make] has filled to issue certificates for the nodes that have none, and
-// returns those nodes. It changes no existing file, and ignores o.Operators. If no node is new, it returns os.ErrExist.
+// returns those nodes. It changes no existing file, and ignores o.Operators and o.Prescribers.
+// If no node is new, it returns os.ErrExist.
 func Extend(dir string, o Options) (added []string, err error) {
 	nodes, err := loadAuthority(dir, "nodes-ca", o.Random)
 	if err != nil {
@@ -156,6 +162,13 @@ func (o Options) files() (files []file, err error) {
 		}
 		files = append(files, append(operators.files(), operator.files()...)...)
 	}
+	if o.Prescribers {
+		issued, err := o.prescriberFiles()
+		if err != nil {
+			return nil, err
+		}
+		files = append(files, issued...)
+	}
 	key := make([]byte, gossipKeyBytes)
 	if _, err := io.ReadFull(o.Random, key); err != nil {
 		return nil, err
@@ -187,6 +200,33 @@ func (o Options) nodeFiles(node string, nodes, clients credential) ([]file, erro
 	return append(peer.files(), server.files()...), nil
 }
 
+// cardKeyBits is the size of a card's key, which must be for RSA.
+const cardKeyBits = 2048
+
+// prescriberFiles generates a CA for prescribers, its empty CRL and one card.
+func (o Options) prescriberFiles() ([]file, error) {
+	ca, err := o.authority("prescribers-ca", "Vertebra prescribers")
+	if err != nil {
+		return nil, err
+	}
+	key, err := rsa.GenerateKey(o.Random, cardKeyBits)
+	if err != nil {
+		return nil, err
+	}
+	card, err := certify(o.Random, Prescriber, key, o.template(Prescriber), &ca)
+	if err != nil {
+		return nil, err
+	}
+	list, err := x509.CreateRevocationList(o.Random, &x509.RevocationList{
+		Number: big.NewInt(1), ThisUpdate: ca.certificate.NotBefore, NextUpdate: ca.certificate.NotAfter,
+	}, ca.certificate, ca.key)
+	if err != nil {
+		return nil, err
+	}
+	crl := file{PrescribersCRL, pem.EncodeToMemory(&pem.Block{Type: "X509 CRL", Bytes: list})}
+	return slices.Concat(ca.files(), card.files(), []file{crl}), nil
+}
+
 func (o Options) template(name string, usage ...x509.ExtKeyUsage) *x509.Certificate {
 	return &x509.Certificate{
 		Subject: pkix.Name{CommonName: name}, NotBefore: o.Now.Add(-time.Hour), NotAfter: o.Now.Add(o.Validity),
@@ -204,7 +244,7 @@ func (o Options) peerTemplate(node string) *x509.Certificate {
 type credential struct {
 	name        string
 	certificate *x509.Certificate
-	key         *ecdsa.PrivateKey
+	key         crypto.Signer
 	keyDER      []byte
 	random      io.Reader
 }
@@ -228,11 +268,17 @@ func (c credential) issue(file string, t *x509.Certificate) (credential, error) 
 }
 
 // sign generates a key and its certificate. The certificate is self-signed if by is nil.
-func sign(random io.Reader, name string, t *x509.Certificate, by *credential) (c credential, err error) {
-	c = credential{name: name, random: random}
-	if c.key, err = ecdsa.GenerateKey(elliptic.P256(), random); err != nil {
-		return c, err
+func sign(random io.Reader, name string, t *x509.Certificate, by *credential) (credential, error) {
+	key, err := ecdsa.GenerateKey(elliptic.P256(), random)
+	if err != nil {
+		return credential{}, err
 	}
+	return certify(random, name, key, t, by)
+}
+
+// certify is like sign, for an existing key.
+func certify(random io.Reader, name string, key crypto.Signer, t *x509.Certificate, by *credential) (c credential, err error) {
+	c = credential{name: name, key: key, random: random}
 	if c.keyDER, err = x509.MarshalPKCS8PrivateKey(c.key); err != nil {
 		return c, err
 	}
@@ -245,7 +291,7 @@ func sign(random io.Reader, name string, t *x509.Certificate, by *credential) (c
 	if by != nil {
 		parent, signer = by.certificate, by.key
 	}
-	der, err := x509.CreateCertificate(random, t, parent, &c.key.PublicKey, signer)
+	der, err := x509.CreateCertificate(random, t, parent, c.key.Public(), signer)
 	if err != nil {
 		return c, err
 	}

@@ -6,6 +6,8 @@ import (
 	"encoding/asn1"
 	"slices"
 	"time"
+
+	"vertebra/api/server/revoked"
 )
 
 // revocations knows which certificates are revoked, by name or through their issuers.
@@ -13,8 +15,11 @@ import (
 // Every CA in a file is trusted on its own, so a verified chain ends at the first of them. The paths here continue to
 // the top of the file's hierarchy. They only ever take trust away, so they ignore the certificates' other limits.
 type revocations struct {
-	// revoked maps the revokedName of each certificate in a CRL to the result of invalidFrom.
-	revoked map[string]time.Time
+	// revoked maps the revokedName of each certificate in a CRL to the result of invalidFrom. The revocations that can
+	// end are in suspended instead.
+	revoked, suspended map[string]time.Time
+	// If set, remembered has final revocations that the files may lack.
+	remembered *revoked.Register
 	// These are keyed by a CA's DER encoding. They and issuers are nil unless a CA is revoked.
 	paths   map[string][][]*x509.Certificate
 	expiry  map[string]time.Time
@@ -25,15 +30,14 @@ type revocations struct {
 	compromisedKeys map[string]bool
 }
 
-// The reasons for a revocation that mean that the private key is in other hands (RFC 5280, section 5.3.1).
+// Some reasons for a revocation (RFC 5280, section 5.3.1). A compromise means that the private key is in other hands.
 const (
-	reasonKeyCompromise = 1
-	reasonCACompromise  = 2
-	reasonAACompromise  = 10
+	reasonKeyCompromise   = 1
+	reasonCACompromise    = 2
+	reasonCertificateHold = 6
+	reasonRemoveFromCRL   = 8
+	reasonAACompromise    = 10
 )
-
-// beginningOfTime returns the first time after the zero time, which means never.
-func beginningOfTime() time.Time { return time.Time{}.Add(time.Nanosecond) }
 
 // invalidFrom returns the time from which the signatures of a revoked certificate are invalid. That is the earlier of
 // the entry's revocation date and its invalidity date (RFC 5280, section 5.3.2). A compromise invalidates them all,
@@ -41,19 +45,17 @@ func beginningOfTime() time.Time { return time.Time{}.Add(time.Nanosecond) }
 func invalidFrom(entry x509.RevocationListEntry) time.Time {
 	switch entry.ReasonCode {
 	case reasonKeyCompromise, reasonCACompromise, reasonAACompromise:
-		return beginningOfTime()
+		return revoked.Always()
 	}
-	for _, extension := range entry.Extensions {
-		if !extension.Id.Equal(asn1.ObjectIdentifier{2, 5, 29, 24}) {
-			continue
-		}
-		var invalid time.Time
-		if _, err := asn1.Unmarshal(extension.Value, &invalid); err != nil {
-			return beginningOfTime() // the CA says that the key was unsafe earlier, and the date could be any
-		}
-		return earliest(entry.RevocationTime, invalid)
+	date := extensionValue(entry.Extensions, extensionInvalidityDate)
+	if date == nil {
+		return entry.RevocationTime
 	}
-	return entry.RevocationTime
+	var invalid time.Time
+	if _, err := asn1.Unmarshal(date, &invalid); err != nil {
+		return revoked.Always() // the CA says that the key was unsafe earlier, and the date could be any
+	}
+	return earliest(entry.RevocationTime, invalid)
 }
 
 func nameOf(c *x509.Certificate) string { return revokedName(c.RawIssuer, c.SerialNumber.Bytes()) }
@@ -61,10 +63,16 @@ func nameOf(c *x509.Certificate) string { return revokedName(c.RawIssuer, c.Seri
 // revokedName identifies a certificate. A serial number is unique only within its issuer.
 func revokedName(issuer, serial []byte) string { return string(issuer) + "\x00" + string(serial) }
 
-func (r revocations) isListed(c *x509.Certificate) bool {
-	_, listed := r.revoked[nameOf(c)]
-	return listed
+// listedSince returns the time from which the named certificate itself is revoked or suspended, or the zero time.
+func (r revocations) listedSince(name string) time.Time {
+	since := earliest(r.revoked[name], r.suspended[name])
+	if r.remembered == nil {
+		return since
+	}
+	return earliest(since, r.remembered.Since(name))
 }
+
+func (r revocations) isListed(c *x509.Certificate) bool { return !r.listedSince(nameOf(c)).IsZero() }
 
 // isRevoked reports whether a member of a verified chain is in a CRL, or is a CA below a revoked one.
 func (r revocations) isRevoked(c *x509.Certificate) bool {
@@ -73,7 +81,7 @@ func (r revocations) isRevoked(c *x509.Certificate) bool {
 
 // revokedAt returns the time from which a certificate of one of the CAs counts as revoked, or the zero time.
 func (r revocations) revokedAt(c *x509.Certificate) time.Time {
-	own := r.revoked[nameOf(c)]
+	own := r.listedSince(nameOf(c))
 	if !r.isAffected(c.RawIssuer, c.RawSubject) {
 		return own // finding the chains would cost the verification of a signature
 	}
@@ -82,7 +90,7 @@ func (r revocations) revokedAt(c *x509.Certificate) time.Time {
 		paths = append(paths, r.paths[string(chain[len(chain)-1].Raw)]...)
 	}
 	if len(paths) > 0 && !slices.ContainsFunc(paths, r.hasSafeKeys) {
-		return beginningOfTime()
+		return revoked.Always()
 	}
 	return earliest(own, r.allRevokedAt(paths))
 }
@@ -107,7 +115,7 @@ func (r revocations) allRevokedAt(paths [][]*x509.Certificate) (last time.Time) 
 	for _, path := range paths {
 		var end, expiry time.Time
 		for _, ca := range path {
-			end = earliest(end, r.revoked[nameOf(ca)])
+			end = earliest(end, r.listedSince(nameOf(ca)))
 			expiry = earliest(expiry, r.expiry[string(ca.Raw)])
 		}
 		switch {
@@ -137,7 +145,7 @@ func (r *revocations) findPaths(authorities []*x509.Certificate) {
 	r.affected, r.compromisedKeys = map[string]bool{}, map[string]bool{}
 	roots := x509.NewCertPool()
 	for _, c := range authorities {
-		if r.revoked[nameOf(c)].Equal(beginningOfTime()) {
+		if r.listedSince(nameOf(c)).Equal(revoked.Always()) {
 			r.compromisedKeys[string(c.RawSubjectPublicKeyInfo)] = true
 		}
 		issuedBy := func(ca *x509.Certificate) bool {

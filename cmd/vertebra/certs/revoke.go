@@ -15,8 +15,8 @@ import (
 	"vertebra/api/framework/pemfile"
 )
 
-// Revoke adds the certificate NAME.pem, for each name, to the CRL of an authority ("nodes", "clients" or "operators").
-// It replaces the CRL atomically. It returns [ErrInvalid] if a file is invalid or was signed by another CA.
+// Revoke adds the certificate NAME.pem, for each name, to the CRL of an authority ("nodes", "clients", "operators" or
+// "prescribers"). It replaces the CRL atomically. It returns [ErrInvalid] if a file is invalid or was signed by another CA.
 func Revoke(dir, authority string, names []string, now time.Time, random io.Reader) error {
 	by, err := pemfile.LoadKeyPair(filepath.Join(dir, authority+"-ca.pem"), filepath.Join(dir, authority+"-ca.key"))
 	if err != nil {

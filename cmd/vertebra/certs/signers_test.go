@@ -17,15 +17,17 @@ import (
 	"time"
 
 	"vertebra/api/framework/pemfile"
+	"vertebra/api/server/revoked"
 )
 
-// A configured CRL must exist, a newer one applies immediately, and deleting it does not undo a revocation.
+// No signer is trusted without a CRL, a newer one applies immediately, and deleting it does not undo a revocation.
 func TestRevokedSigner(t *testing.T) {
 	dir := makeFolder(t, options("n1"))
 	authority, list := filepath.Join(dir, "clients-ca.pem"), filepath.Join(dir, "clients-crl.pem")
 	open := func() (*Signers, error) { return OpenSigners(authority, list, slog.New(slog.DiscardHandler)) }
-	if _, err := open(); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("without its list: %v", err)
+	s, err := open()
+	if err != nil || !strings.Contains(s.Lacks(), "--prescribers-crl") {
+		t.Fatalf("without its list: %v", err)
 	}
 	revoke := func(names ...string) {
 		if err := Revoke(dir, "clients", names, time.Now(), rand.Reader); err != nil {
@@ -33,9 +35,8 @@ func TestRevokedSigner(t *testing.T) {
 		}
 	}
 	revoke()
-	s, err := open()
-	if err != nil {
-		t.Fatal(err)
+	if lacks := s.Lacks(); lacks != "" {
+		t.Errorf("with its list, it lacks %s", lacks)
 	}
 	shown, err := tls.LoadX509KeyPair(filepath.Join(dir, "gateway.pem"), filepath.Join(dir, "gateway.key"))
 	if err != nil || !s.Revoked(shown.Leaf).IsZero() {
@@ -67,7 +68,7 @@ func TestReasonAndInvalidityDateOfRevocation(t *testing.T) {
 	cards, sibling := under(root), under(root)
 	card, crossed := under(cards), issueUnder(t, otherRoot, cards, time.Hour)
 	now := time.Now().UTC().Truncate(time.Second)
-	yesterday, always, never := now.AddDate(0, 0, -1), beginningOfTime(), time.Time{}
+	yesterday, always, never := now.AddDate(0, 0, -1), revoked.Always(), time.Time{}
 	because := func(reason int) x509.RevocationListEntry {
 		return x509.RevocationListEntry{RevocationTime: now, ReasonCode: reason}
 	}
@@ -138,13 +139,13 @@ func FuzzMayBeRevoked(f *testing.F) {
 		f.Add(card.certificate.Raw)
 	}
 	f.Fuzz(func(t *testing.T, der []byte) {
-		s := &Signers{&authority{}}
+		s, _ := OpenSigners("", "", slog.New(slog.DiscardHandler)) // there is no file to reject
 		s.MayBeRevoked(der)
 		c, err := x509.ParseCertificate(der)
 		if err != nil {
 			return
 		}
-		s.by.last.revoked = map[string]time.Time{nameOf(c): beginningOfTime()}
+		s.register.Add(nil, map[string]time.Time{nameOf(c): revoked.Always()}, time.Now())
 		if !s.MayBeRevoked(der) {
 			t.Errorf("the serial number %v is missed", c.SerialNumber)
 		}

@@ -241,7 +241,7 @@ func TestRevokeKeepsOtherCRLs(t *testing.T) {
 		}
 	}
 	revoke(dir, "n2")
-	trust, err := readTrusted(filepath.Join(dir, "nodes-ca.pem"), filepath.Join(dir, "nodes-crl.pem"), true)
+	trust, err := readTrusted(filepath.Join(dir, "nodes-ca.pem"), filepath.Join(dir, "nodes-crl.pem"))
 	if err != nil || len(trust.revoked) != 3 {
 		t.Errorf("%d certificates are revoked, want 3: %v", len(trust.revoked), err)
 	}

@@ -27,7 +27,7 @@ func Command(p *cli.Program) *cobra.Command {
 
 func certsDevCommand(p *cli.Program) *cobra.Command {
 	var dir string
-	var o certs.Options
+	o := certs.Options{Prescribers: true}
 	var days int
 	cmd := cli.Command("dev --out DIR --nodes n1,n2,n3", "Generate a --certs directory with self-signed CAs, for trials", cobra.NoArgs, func(context.Context, []string) error {
 		var f cli.SettingErrors
@@ -37,7 +37,9 @@ func certsDevCommand(p *cli.Program) *cobra.Command {
 			f.Check(cli.ValidName(node), "nodes", "%q is not a name: lower-case letters, digits and dashes, 63 at most", node)
 			f.Check(!slices.Contains(o.Nodes[:i], node), "nodes", "%q is listed twice", node)
 			// These names would collide with other generated files.
-			f.Check(!strings.HasSuffix(node, "-server") && !strings.HasSuffix(node, "-ca") && node != certs.Gateway && node != certs.Operator, "nodes", "%q is reserved for other files", node)
+			reserved := strings.HasSuffix(node, "-server") || strings.HasSuffix(node, "-ca") || strings.HasSuffix(node, "-crl") ||
+				slices.Contains([]string{certs.Gateway, certs.Operator, certs.Prescriber}, node)
+			f.Check(!reserved, "nodes", "%q is reserved for other files", node)
 		}
 		f.Check(len(o.Hosts) <= maxCertified, "host", "%d hosts exceed the limit of %d", len(o.Hosts), maxCertified)
 		for _, host := range o.Hosts {
@@ -66,6 +68,9 @@ Each node needs nodes-ca.pem, gossip.keys, NODE.pem and NODE.key. To serve clien
 also needs NODE-server.pem, NODE-server.key and clients-ca.pem. Clients use gateway.pem and
 gateway.key.
 
+To accept prescriptions, a node needs prescribers-ca.pem and prescribers-crl.pem. Clients sign
+them with prescriber.pem and prescriber.key.
+
 --operators adds operators-ca.pem, which enables TLS on a node's admin port, and operator.pem
 and operator.key for the admin commands.
 
@@ -84,14 +89,16 @@ Do not copy the CAs' private keys to nodes. In production, use your own CA.`
 
 func certsRevokeCommand(p *cli.Program) *cobra.Command {
 	var dir string
-	clients, operators := false, false
-	cmd := cli.Command("revoke NAME...", "Revoke the certificate NAME.pem of a node, client or operator", cobra.MinimumNArgs(1), func(_ context.Context, args []string) error {
+	var clients, operators, prescribers bool
+	cmd := cli.Command("revoke NAME...", "Revoke the certificate NAME.pem of a node, client, operator or prescriber", cobra.MinimumNArgs(1), func(_ context.Context, args []string) error {
 		authority := "nodes"
 		switch {
 		case clients:
 			authority = "clients"
 		case operators:
 			authority = "operators"
+		case prescribers:
+			authority = "prescribers"
 		}
 		for _, name := range args {
 			if !cli.ValidName(name) {
@@ -104,16 +111,17 @@ func certsRevokeCommand(p *cli.Program) *cobra.Command {
 		fmt.Fprintf(p.Stdout, "vertebra: %s revoked: give every node %s-crl.pem\n", strings.Join(args, ", "), authority)
 		return nil
 	})
-	cmd.Long = `Revoke the certificate NAME.pem of a node, client or operator.
+	cmd.Long = `Revoke the certificate NAME.pem of a node, client, operator or prescriber.
 
-The command writes nodes-crl.pem, or clients-crl.pem with --clients, or operators-crl.pem with
---operators. Install that file in every node's certificate directory with an atomic rename.
+The command writes nodes-crl.pem, or the CRL that a flag selects, such as clients-crl.pem with
+--clients. Install that file in every node's certificate directory with an atomic rename.
 Within a second, the node rejects the revoked certificates and closes the connections that use
 them.`
 	cmd.Flags().StringVar(&dir, "certs", "", "certificate directory that holds the CA's private key")
 	cmd.Flags().BoolVar(&clients, "clients", false, "revoke client certificates instead of node certificates")
 	cmd.Flags().BoolVar(&operators, "operators", false, "revoke operator certificates instead of node certificates")
-	cmd.MarkFlagsMutuallyExclusive("clients", "operators")
+	cmd.Flags().BoolVar(&prescribers, "prescribers", false, "revoke prescriber certificates instead of node certificates")
+	cmd.MarkFlagsMutuallyExclusive("clients", "operators", "prescribers")
 	return cmd
 }
 

@@ -22,7 +22,7 @@ import (
 // fails to load. It implements prometheus.Collector.
 type certificates struct {
 	folder      *certs.Directory // nil without --certs
-	prescribers *certs.Signers   // nil if prescriber certificates are not checked against a CA
+	prescribers *certs.Signers   // nil in a sandbox
 	proxy       *certs.Proxy     // nil in a sandbox
 	now         func() time.Time
 }

@@ -23,7 +23,6 @@ import (
 	"vertebra/api/server/quota"
 	"vertebra/api/server/release"
 	"vertebra/api/server/tokens"
-	"vertebra/api/services/prescriptions/message"
 	"vertebra/cluster"
 	"vertebra/cmd/vertebra/cli"
 	"vertebra/storage/sealed"
@@ -48,6 +47,8 @@ func Start(ctx context.Context, s Settings, with Deps) (_ *Running, err error) {
 		return nil, err
 	}
 	ports := &ports{log: with.Log, services: api.NewNode(), tracer: tracer, endTracing: endTracing, served: make(chan error, 2)}
+	working, endWork := context.WithCancel(context.WithoutCancel(ctx))
+	ports.endWork = endWork
 	defer func() {
 		if err != nil {
 			stopWithTimeout(&err, StopTimeout, ports.stop) // ctx may be cancelled already
@@ -60,7 +61,7 @@ func Start(ctx context.Context, s Settings, with Deps) (_ *Running, err error) {
 	if err != nil {
 		return nil, err
 	}
-	node, err := cluster.Start(ctx, ports.services.Configure(cluster.Config{
+	node, err := cluster.Start(ctx, s.followRevocations(ports.services.Configure(cluster.Config{
 		NodeID: s.NodeID, DataCentre: s.DataCentre, Dir: s.Data, FS: s.Lab.fs(), Shards: s.Shards,
 		Voters: s.Replicas, ReadingCentres: s.ReadingCentres, Version: release.Current().Short(),
 		HoldVersion:     s.HoldVersion,
@@ -73,7 +74,7 @@ func Start(ctx context.Context, s Settings, with Deps) (_ *Running, err error) {
 		Cores: s.resources.cores, CoreWait: s.resources.coreWait,
 		CacheBytes: s.resources.memory.Cache, MemTableBytes: s.resources.memory.MemTable,
 		Keys: keys, EncryptExisting: s.EncryptExisting, ExtraDirs: []string{AuditDir}, Notices: s.watchLimits(ctx, with.Log),
-	}))
+	})))
 	if err != nil {
 		return nil, err
 	}
@@ -94,17 +95,25 @@ func Start(ctx context.Context, s Settings, with Deps) (_ *Running, err error) {
 	failed := ports.failed(ctx)
 	err = unlessFailed(ctx, failed, func(ctx context.Context) (err error) {
 		defer with.reportWait("waiting for the control group: a majority of its nodes must be up and able to reach this node's advertised address")()
-		ports.accesses, err = openAuditLog(ctx, node, s, with)
-		return err
+		if ports.accesses, err = openAuditLog(ctx, node, s, with); err != nil {
+			return err
+		}
+		return s.loadRevocations(ctx, node)
 	})
 	if err != nil {
 		return nil, err
+	}
+	if s.Prescribers != nil {
+		ports.background.Go(func() { s.Prescribers.Register().Run(working, edge.NodeCluster{Node: node}, with.Log) })
 	}
 	with.SetWaitReason("waiting until every shard has a leader; see vertebra cluster status")
 	if err := ports.open(s, with); err != nil {
 		return nil, err
 	}
 	ports.services.SetBaseURL(s.links(ports.http.Addr()))
+	if !s.Sandbox {
+		ports.background.Go(func() { ports.services.Advise(working) })
+	}
 	return &Running{
 		HTTPAddress: ports.http.Addr().String(), GRPCAddress: ports.grpc.Addr().String(), url: s.links(ports.http.Addr()), calls: ports.calls,
 		Shards:  node.AwaitServing,
@@ -167,6 +176,9 @@ type ports struct {
 	calls *prometheus.Registry
 	// health exports the status. It is set if node is.
 	health *statusCollector
+	// background holds the services' goroutines, which endWork cancels.
+	background sync.WaitGroup
+	endWork    context.CancelFunc
 	// accesses is the audit log.
 	accesses *auditLogger
 	// tracer creates request spans, and endTracing flushes them. Both are nil if tracing is disabled.
@@ -189,11 +201,11 @@ func (p *ports) open(s Settings, with Deps) error {
 		Cluster: over, Access: who, Random: random, Domains: domains,
 		Signatures: s.signatures(with.Registry), Providers: s.providers(),
 		Audiences: audiences, Audit: p.accesses.log(), Quotas: p.quotas, Balancers: balancers,
-		Public:    s.LinkURL != "" || len(s.PublicURLs) > 0,
-		Links:     sync.OnceValue(func() string { return s.links(p.http.Addr()) }),
-		Numbers:   api.Numbers(random, s.Sandbox),
-		Synthetic: s.Sandbox || s.LabHistory,
-		Metrics:   p.calls, Log: with.Log, Tracer: p.tracer, Limits: s.resources.limits(), SlowLog: p.node.SlowLog(),
+		Public:  s.LinkURL != "" || len(s.PublicURLs) > 0,
+		Links:   sync.OnceValue(func() string { return s.links(p.http.Addr()) }),
+		Numbers: api.Numbers(random, s.Sandbox),
+		Sandbox: s.Sandbox, Synthetic: s.Sandbox || s.LabHistory,
+		Metrics: p.calls, Log: with.Log, Tracer: p.tracer, Limits: s.resources.limits(), SlowLog: p.node.SlowLog(),
 	})
 	if err != nil {
 		return err
@@ -214,19 +226,6 @@ func (p *ports) open(s Settings, with Deps) error {
 		services = sandboxHandler(p.node, over, edge.Rule, tokens, random, s, p.providerURL, services)
 	}
 	return p.listen(s, with, edge, s.recordView(api.Pages(services, with.Ready, p.node.Now), p.operator, with, p.node.Now))
-}
-
-// signatures returns the policy for verifying prescription signatures, and registers the metric for overdue CRLs.
-func (s *Settings) signatures(registry *prometheus.Registry) message.Signatures {
-	asked := message.Signatures{Verified: !s.Sandbox}
-	if s.Prescribers == nil {
-		return asked
-	}
-	asked.Authorities = s.Prescribers
-	registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "vertebra_certs_revocations_overdue_seconds", Help: "Time since the prescriber CRL was due for renewal.",
-	}, func() float64 { return s.Prescribers.Overdue(time.Now()).Seconds() }))
-	return asked
 }
 
 // now returns the cluster time, or the zero time until the services are open. No request is counted before then.

@@ -125,7 +125,7 @@ type Settings struct {
 	TemporaryData bool `koanf:"-"`
 	// CertDirectory is loaded from Certs, if that is set.
 	CertDirectory *certs.Directory `koanf:"-"`
-	// Prescribers is loaded from PrescribersCA, if that is set.
+	// Prescribers is the result of OpenPrescribers. It is nil in a sandbox.
 	Prescribers *certs.Signers `koanf:"-"`
 	// Proxy is loaded from ProxyCA, ProxyCert and ProxyKey.
 	Proxy *certs.Proxy `koanf:"-"`
@@ -253,7 +253,7 @@ func (s *Settings) checkServe(f *cli.SettingErrors) {
 	f.Check(s.StopWait >= 0 && s.StopWait <= 24*time.Hour, "stop-wait", "%v is not between 0 and 24h", s.StopWait)
 	f.Check(s.Cores >= 0, "cores", "%d is negative", s.Cores)
 	f.Check((s.ProxyCert == "") == (s.ProxyKey == ""), "proxy-cert", "must be set together with --proxy-key")
-	f.Check(s.PrescribersCRL == "" || s.PrescribersCA != "", "prescribers-crl", "needs --prescribers-ca")
+	f.Check(s.PrescribersCRL == "" || s.PrescribersCA != "" || s.Certs != "", "prescribers-crl", "needs --prescribers-ca")
 	for _, u := range s.PublicURLs {
 		f.Check(isWebURL(u), "public-url", "%q is not an http(s) URL", u)
 	}
@@ -352,23 +352,4 @@ func inOrder(names []string) string {
 
 func (s *Settings) keySource() cli.KeySource {
 	return cli.KeySource{File: s.EncryptionKeyFile, Command: s.EncryptionKeyCommand}
-}
-
-// OpenPrescribers loads the prescriber CAs and CRLs. It returns nil if --prescribers-ca is not set.
-func (s *Settings) OpenPrescribers(log *slog.Logger) (*certs.Signers, error) {
-	switch {
-	case s.PrescribersCA == "":
-		log.Warn("prescriber certificates are not checked against a CA; set --prescribers-ca")
-		return nil, nil
-	case s.PrescribersCRL == "":
-		log.Warn("prescriber certificates are not checked for revocation; set --prescribers-crl")
-	}
-	prescribers, err := certs.OpenSigners(s.PrescribersCA, s.PrescribersCRL, log)
-	if err != nil {
-		return nil, &cli.SettingError{Name: "prescribers-ca", Reason: err.Error()}
-	}
-	if overdue := prescribers.Overdue(time.Now()); overdue > 0 {
-		log.Warn("the prescriber CRL is out of date; install a newer one", "file", s.PrescribersCRL, "overdue", overdue)
-	}
-	return prescribers, nil
 }

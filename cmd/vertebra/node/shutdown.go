@@ -35,6 +35,8 @@ func (p *ports) stop(ctx context.Context) error {
 		return nil // it did not start
 	}
 	return closeInTime(func() error {
+		p.endWork()
+		p.background.Wait()
 		p.health.stop()
 		return errors.Join(p.accesses.close(ctx), p.node.Close())
 	})

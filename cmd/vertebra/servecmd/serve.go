@@ -59,11 +59,13 @@ file.`,
 	flags.Int("replicas", 3, "number of voters per shard at bootstrap")
 	flags.StringSlice("reading-dc", nil, "data centre that holds only non-voting replicas; repeatable")
 	flags.String("certs", "", "directory of certificates for TLS between nodes and to clients")
-	flags.String("prescribers-ca", "", "CA file for verifying prescriber certificates (default accept any certificate)")
+	flags.String("prescribers-ca", "", "CA file for prescriber certificates, without which new prescriptions are rejected "+
+		"(default prescribers-ca.pem in --certs)")
 	flags.String("proxy-ca", "", "CA file for verifying the providers that the retrieval proxy calls (default the system's CAs)")
 	flags.String("proxy-cert", "", "client certificate file that the retrieval proxy presents to providers (default none)")
 	flags.String("proxy-key", "", "private key file of --proxy-cert")
-	flags.String("prescribers-crl", "", "revocation list (CRL) file for prescriber certificates (default none)")
+	flags.String("prescribers-crl", "", "file with a revocation list (CRL) for each CA that issues prescriber certificates "+
+		"(default prescribers-crl.pem in --certs)")
 	flags.StringSlice("public-url", nil, "base URL that clients use to reach this node; repeatable")
 	flags.StringSlice("trusted-balancer", nil,
 		"IP address or network of a load balancer whose X-Forwarded-For names the client in the audit log; repeatable")

@@ -58,7 +58,8 @@ restore:
   unencrypted: false
 
 tls:
-  # The Secret with the files of the --certs directory. The default is RELEASE-certs.
+  # The Secret with the files of the --certs directory. The default is RELEASE-certs. To accept
+  # prescriptions, it needs prescribers-ca.pem and prescribers-crl.pem.
   secretName: ""
   # If enabled, cert-manager issues the node and server certificates. The Secret above still provides the CA
   # certificates and the gossip keys.
@@ -137,6 +138,7 @@ nodeSelector: {}
 tolerations: []
 priorityClassName: ""
 podAnnotations: {}
-# For example, a shared directory for backups, or the file of prescribers-ca.
+# For example, a shared directory for backups, or a CRL that is too large for a Secret, which
+# settings.prescribers-crl then names.
 extraVolumes: []
 extraVolumeMounts: []

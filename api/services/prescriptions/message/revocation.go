@@ -9,7 +9,7 @@ import (
 // ChecksRevocation reports whether the policy has CAs, without which no order is ever revoked.
 func (s Signatures) ChecksRevocation() bool { return s.Verified && s.Authorities != nil }
 
-// IsRevoked reports whether the current CRLs invalidate the signature of a stored order that arrived at the given time.
+// IsRevoked reports whether a revocation invalidates the signature of a stored order that arrived at the given time.
 // A CA publishes a revocation some time after the event, so the check on arrival is not enough.
 func (s Signatures) IsRevoked(order []byte, arrived time.Time) bool {
 	if !s.ChecksRevocation() {

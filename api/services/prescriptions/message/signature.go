@@ -7,6 +7,7 @@ import (
 	"crypto/sha256"
 	"crypto/x509"
 	"encoding/base64"
+	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -21,7 +22,7 @@ type Signatures struct {
 	// Verified checks the signature against its embedded certificate. An order that fails is stored, and its release
 	// fails.
 	Verified bool
-	// If set, Authorities must have issued the certificate.
+	// If set, one of the Authorities must vouch for the certificate of a new order. Every production node sets it.
 	Authorities Authorities
 }
 
@@ -29,13 +30,18 @@ type Signatures struct {
 type Authorities interface {
 	// Roots returns the CA certificates.
 	Roots() *x509.CertPool
+	// HasCRL reports whether the revocations of one of them are known.
+	HasCRL(ca *x509.Certificate) bool
+	// Lacks returns what an operator must install before any certificate can be trusted, or "".
+	Lacks() string
 	// Revoked returns the time from which a certificate's signatures are invalid, or zero.
 	Revoked(*x509.Certificate) time.Time
 	// MayBeRevoked reports false if Revoked would return zero for a DER-encoded certificate. It is cheaper than parsing.
 	MayBeRevoked(der []byte) bool
 }
 
-// check reports whether the signature of a new order fails verification. It returns an error if there is no signature.
+// check reports whether the signature of a new order fails verification. It returns an error if there is no signature,
+// or if the node cannot judge it.
 func (s Signatures) check(b *Bundle, now time.Time) (fails bool, err error) {
 	if s.Unsigned {
 		return false, nil
@@ -44,7 +50,39 @@ func (s Signatures) check(b *Bundle, now time.Time) (fails bool, err error) {
 	if data == "" {
 		return false, locate(coded("value", epsSystem, codeNoSignature, "The prescription must have a digital signature"), "Provenance.signature.data")
 	}
-	return s.Verified && s.verify(b, data, now) != "", nil
+	if !s.Verified {
+		return false, nil
+	}
+	why := s.verify(b, data, now)
+	if why == certificateUnlisted {
+		return false, cannotJudge("the CRL of the CA that issued the prescriber's certificate, in the file of --prescribers-crl")
+	}
+	return why != "", nil
+}
+
+// CheckReady returns an error if the node could trust no signature at all. An order that was stored would then fail only
+// when the patient reaches a pharmacy.
+func (s Signatures) CheckReady() error {
+	if !s.ChecksRevocation() {
+		return nil
+	}
+	if lacks := s.Authorities.Lacks(); lacks != "" {
+		return cannotJudge(lacks)
+	}
+	return nil
+}
+
+// cannotJudge returns the error for an order that another node, or this one later, may accept.
+func cannotJudge(lacks string) error {
+	issue := coded("transient", spineSystem, "SERVICE_UNAVAILABLE", "The server cannot verify the prescriber's certificate")
+	issue.Status = http.StatusServiceUnavailable
+	return issue.WithDetail("an operator must install " + lacks)
+}
+
+// IsVouchedFor reports whether a CA vouches for the signer of an order that arrives now.
+func (s Signatures) IsVouchedFor(order []byte, now time.Time) bool {
+	b, err := bundleOf(parseStored(order))
+	return err == nil && s.verify(b, signatureData(b), now) == ""
 }
 
 // algorithm is a signature algorithm. SHA-1 is accepted from older systems, but $prepare never requests it.
@@ -169,6 +207,8 @@ const (
 	certificateUnusable  = "Certificate is invalid"
 	certificateExpired   = "Certificate expired when signed"
 	certificateUntrusted = "Certificate is not of a known authority"
+	certificateUnlisted  = "Certificate is of an authority whose revocations are unknown"
+	certificateOutdated  = "Certificate was not valid when the order arrived"
 	certificateRevoked   = "Certificate is revoked"
 )
 
@@ -180,8 +220,8 @@ const maxSignerBits = 8192
 //
 // It rebuilds SignedInfo from the parsed fields, which defeats XML signature wrapping.
 //
-// Revocation is checked at the order's arrival time, came, because a thief can backdate a signature. If that is
-// unknown, came is zero, and the signing time is used.
+// The certificate is also checked at the order's arrival time, came, because a thief can backdate a signature. If that
+// is unknown, came is zero, and the signing time is used.
 func (s Signatures) verify(b *Bundle, data string, came time.Time) string {
 	x, ok := decodeSignature(data)
 	if !ok {
@@ -252,17 +292,33 @@ func (s *xmlSignature) verify(b *Bundle, a algorithm, authorities Authorities, c
 	return ""
 }
 
-// certified returns why a certificate is not trusted, or "" if it is or no CAs are configured.
+// arrivalGrace is how far outside its certificate's validity an order may arrive. It allows for a system that queues its
+// orders during an outage.
+const arrivalGrace = 7 * 24 * time.Hour
+
+// certified returns why a certificate is not trusted, or "" if it is or the policy has no CAs.
 func certified(by Authorities, certificate *x509.Certificate, signed, came time.Time) string {
 	if by == nil {
 		return ""
 	}
-	_, err := certificate.Verify(x509.VerifyOptions{Roots: by.Roots(), CurrentTime: signed, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}})
+	chains, err := certificate.Verify(x509.VerifyOptions{Roots: by.Roots(), CurrentTime: signed, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}})
 	if err != nil {
 		return certificateUntrusted
 	}
 	if isRevokedAt(by, certificate, came) {
 		return certificateRevoked
+	}
+	// A CRL omits expired certificates, so its silence about one proves nothing.
+	isOutdated := func(c *x509.Certificate) bool {
+		return came.After(c.NotAfter.Add(arrivalGrace)) || came.Before(c.NotBefore.Add(-arrivalGrace))
+	}
+	chains = slices.DeleteFunc(chains, func(chain []*x509.Certificate) bool { return slices.ContainsFunc(chain, isOutdated) })
+	if len(chains) == 0 {
+		return certificateOutdated
+	}
+	// Every CA is a root, so a chain ends at the certificate's issuer.
+	if !slices.ContainsFunc(chains, func(chain []*x509.Certificate) bool { return by.HasCRL(chain[len(chain)-1]) }) {
+		return certificateUnlisted
 	}
 	return ""
 }

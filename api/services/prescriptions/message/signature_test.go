@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/services/prescriptions"
 )
 
 // signer signs orders.
@@ -98,7 +99,8 @@ func TestWhatItemsReferToIsSigned(t *testing.T) {
 // oneAuthority is a CA. If revoked is set, all its certificates were revoked at that time.
 type oneAuthority struct {
 	*signer
-	revoked time.Time
+	revoked  time.Time
+	unlisted bool
 }
 
 func (a *oneAuthority) Roots() *x509.CertPool {
@@ -106,6 +108,10 @@ func (a *oneAuthority) Roots() *x509.CertPool {
 	pool.AddCert(a.certificate)
 	return pool
 }
+
+func (a *oneAuthority) HasCRL(*x509.Certificate) bool { return !a.unlisted }
+
+func (a *oneAuthority) Lacks() string { return "" }
 
 func (a *oneAuthority) Revoked(*x509.Certificate) time.Time { return a.revoked }
 
@@ -188,6 +194,41 @@ func TestRevocationFindsTheSignatureThatWasVerified(t *testing.T) {
 		policy := Signatures{Verified: true, Authorities: authority}
 		if !policy.IsRevoked(root.JSON(), noon) || policy.IsRevoked(root.JSON(), noon.Add(-time.Second)) {
 			t.Errorf("%s: the revocation does not apply from its time", name)
+		}
+	}
+}
+
+func TestCertificateMustBeValidWhenTheOrderArrives(t *testing.T) {
+	authority := &oneAuthority{signer: newSigner(t, nil)}
+	card, policy := newSigner(t, authority.signer), Signatures{Verified: true, Authorities: authority}
+	body := card.sign(t, algorithms[0], fixture(t, "order.json"))
+	b, err := ReadBundle(body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	begins, ends := card.certificate.NotBefore, card.certificate.NotAfter
+	for arrival, want := range map[time.Time]bool{
+		ends: false, ends.Add(arrivalGrace): false, ends.Add(arrivalGrace + time.Second): true,
+		begins.Add(-arrivalGrace - time.Second): true,
+	} {
+		if fails, err := policy.check(b, arrival); fails != want || err != nil {
+			t.Errorf("arriving at %s, the signature fails: %v, %v", arrival, fails, err)
+		}
+	}
+
+	// Without its CA's CRL, a new order is rejected rather than stored as invalid. One that was accepted still verifies.
+	authority.unlisted = true
+	_, err = policy.check(b, noon)
+	if issue, ok := err.(*fhir.Issue); !ok || issue.Status != 503 || !strings.Contains(issue.Detail, "--prescribers-crl") {
+		t.Errorf("without a CRL: %v", err)
+	}
+	authority.signer = newSigner(t, nil)
+	for _, accepted := range []bool{true, false} {
+		resp, err := policy.Verification(body, func(prescriptions.ID) (Original, error) {
+			return Original{Signed: b.json(), Arrived: noon, Accepted: accepted}, nil
+		})
+		if err != nil || strings.Contains(string(resp), certificateUntrusted) == accepted {
+			t.Errorf("after its CA was replaced, an order that was accepted (%v) gets %s, %v", accepted, resp, err)
 		}
 	}
 }

@@ -14,6 +14,8 @@ type Original struct {
 	// Signed is the order as it was sent, and Disclosed as the caller may see it.
 	Signed, Disclosed []byte
 	Arrived           time.Time
+	// Accepted reports that its signature passed when it arrived.
+	Accepted bool
 }
 
 // Originals returns the stored order with an ID, or the zero value if there is none.
@@ -64,14 +66,15 @@ func (s Signatures) verification(order *fhir.Value, originals Originals) (*fhir.
 	if unsigned == nil {
 		why = s.verify(b, signatureData(b), time.Time{})
 	}
-	// A release judges a revocation by the order's arrival, which only the stored order can tell.
-	if why == signatureMismatch || why == "" && s.ChecksRevocation() {
-		original, arrived, err := originalOf(b, originals)
+	// A release judges the certificate as of the order's arrival, which only the stored order can tell.
+	dependsOnArrival := why == "" || why == certificateUntrusted || why == certificateUnlisted || why == certificateRevoked
+	if why == signatureMismatch || dependsOnArrival && s.ChecksRevocation() {
+		original, stored, err := originalOf(b, originals)
 		switch {
 		case err != nil:
 			return nil, err
 		case original != nil:
-			why = s.verify(original, signatureData(original), arrived)
+			why = s.verifyStored(original, stored)
 		case unsigned != nil:
 			return nil, unsigned
 		}
@@ -85,26 +88,37 @@ func (s Signatures) verification(order *fhir.Value, originals Originals) (*fhir.
 	return fhir.Object("resourceType", "OperationOutcome", "issue", list(issue)), nil
 }
 
-// originalOf returns the stored order that matches a released copy, or nil, and the time of its arrival. The signature
+// verifyStored is like verify, for a stored order. One that was accepted outlives its CA, and fails only if it is revoked.
+func (s Signatures) verifyStored(b *Bundle, stored Original) string {
+	if !stored.Accepted {
+		return s.verify(b, signatureData(b), stored.Arrived)
+	}
+	if s.IsRevoked(stored.Signed, stored.Arrived) {
+		return certificateRevoked
+	}
+	return Signatures{}.verify(b, signatureData(b), stored.Arrived)
+}
+
+// originalOf returns the stored order that matches a released copy, both parsed and as it is stored, or nil. The signature
 // must match too, or a caller could guess a redacted address by trial and error.
-func originalOf(b *Bundle, originals Originals) (original *Bundle, arrived time.Time, err error) {
+func originalOf(b *Bundle, originals Originals) (original *Bundle, stored Original, err error) {
 	id, err := shortForm("MedicationRequest", "groupIdentifier", b.resources("MedicationRequest")[0].Get("groupIdentifier"))
 	if err != nil || originals == nil {
-		return nil, arrived, nil // an invalid ID has no stored order
+		return nil, stored, nil // an invalid ID has no stored order
 	}
-	stored, err := originals(id)
+	stored, err = originals(id)
 	if err != nil || stored.Signed == nil {
-		return nil, arrived, err
+		return nil, stored, err
 	}
 	copied, data := unreleased(b), signatureData(b)
 	for _, form := range [...][]byte{stored.Signed, stored.Disclosed} {
 		one, err := bundleOf(parseStored(form))
 		if err == nil && len(one.resources("MedicationRequest")) > 0 && signatureData(one) == data && bytes.Equal(unreleased(one), copied) {
 			original, err = bundleOf(parseStored(stored.Signed))
-			return original, stored.Arrived, err
+			return original, stored, err
 		}
 	}
-	return nil, arrived, nil
+	return nil, stored, nil
 }
 
 // unreleased removes the fields that a release sets from b, and returns its signed content.

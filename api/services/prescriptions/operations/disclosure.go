@@ -49,7 +49,7 @@ func (p *call) redactOrders(results []prescriptions.Result) (err error) {
 func (p *call) originals(ctx context.Context, id prescriptions.ID) (order message.Original, err error) {
 	var person record.Subject
 	err = p.rules().View(ctx, id, "", func(r record.Reader, one *prescriptions.Prescription) (err error) {
-		person, order.Arrived = one.Person, one.Arrived()
+		person, order.Arrived, order.Accepted = one.Person, one.Arrived(), !one.SignatureFails
 		order.Signed, err = one.OrderBody(r)
 		return err
 	})

@@ -24,9 +24,17 @@ const testNumberPrefix = "9"
 // LoadHistory parses a line that holds one prescription's messages, and returns the load that replays them. The patient
 // must have a test NHS number, because the line itself asserts who sent each message, and when.
 func (c Config) LoadHistory(env *service.Env, line []byte) (service.LoadSpec, error) {
-	h, err := parseHistory(line, c.Signatures, env.Now())
+	// The past is replayed whoever signed it, but only an order that a CA vouches for can be released afterwards.
+	past := c.Signatures
+	past.Authorities = nil
+	h, err := parseHistory(line, past, env.Now())
 	if err != nil {
 		return service.LoadSpec{}, err
+	}
+	for _, m := range h.Messages {
+		if order, isOrder := m.Message.(*prescriptions.Order); isOrder && c.Signatures.ChecksRevocation() {
+			h.Untrusted = h.Untrusted || !c.Signatures.IsVouchedFor(order.Body, env.Now())
+		}
 	}
 	return service.LoadSpec{Subject: h.Person, Do: func(ctx context.Context, call service.Call) (fhir.Response, error) {
 		store := call.Store()
@@ -115,7 +123,6 @@ func parsePast(body []byte, signatures message.Signatures, at, now time.Time) (a
 	}
 	switch b.Event {
 	case message.OrderEvent:
-		// Revocation is checked as of now, because the line could claim any time.
 		order, err := message.ParseOrder(b, signatures, now)
 		if order.Written.Equal(now) { // it has no authoredOn
 			order.Written = at

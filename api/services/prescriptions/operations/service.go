@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/genproto/googleapis/api/httpbody"
@@ -26,11 +27,13 @@ type Config struct {
 	Signatures message.Signatures
 	// Version is the software version in the CapabilityStatement.
 	Version string
+	// HasPrescribers reports whether an application is registered for prescribing.
+	HasPrescribers func(context.Context) (bool, error)
 }
 
 // New returns the electronic prescription service.
 func (c Config) New(env *service.Env) service.Module {
-	s := &server{env: env, signatures: c.Signatures, version: c.Version}
+	s := &server{env: env, signatures: c.Signatures, version: c.Version, hasPrescribers: c.HasPrescribers}
 	return service.Module{
 		Name:    "prescriptions",
 		Records: s.recordTypes(),
@@ -65,7 +68,7 @@ func (c Config) New(env *service.Env) service.Module {
 				record.PrescriptionReleases: prescriptions.Due,
 				record.PrescriptionUpdates:  prescriptions.Due,
 			},
-			Notify: notify,
+			Notify: notify, Advise: s.adviseOnAuthorities,
 		},
 	}
 }
@@ -75,6 +78,10 @@ type server struct {
 	env        *service.Env
 	signatures message.Signatures
 	version    string
+	// wanted is set once a prescriber has been turned away because the node lacks CAs or CRLs.
+	wanted atomic.Bool
+	// hasPrescribers is Config.HasPrescribers.
+	hasPrescribers func(context.Context) (bool, error)
 }
 
 // ProcessMessage implements vertebrav1.PrescriptionsServer.
@@ -89,6 +96,9 @@ func (s *server) ProcessMessage(ctx context.Context, r *vertebrav1.ProcessMessag
 		}
 		switch b.Event {
 		case message.OrderEvent:
+			if err := s.checkReady(); err != nil {
+				return fhir.Response{}, err
+			}
 			var result prescriptions.Result
 			national := service.NewNationalCheck(s.env, p.Call)
 			order, err := message.ParseOrder(b, s.signatures, s.env.Now())
@@ -136,6 +146,9 @@ func (s *server) checkNomination(ctx context.Context, pharmacy string) error {
 func (s *server) PrepareOrder(ctx context.Context, r *vertebrav1.PrepareOrderRequest) (*httpbody.HttpBody, error) {
 	return s.serve(ctx, service.Operation{Name: "PrepareOrder"}, r.GetBody(), func(ctx context.Context, p *call) (fhir.Response, error) {
 		if err := message.Permit(message.Preparing, p.Caller()); err != nil {
+			return fhir.Response{}, err
+		}
+		if err := s.checkReady(); err != nil {
 			return fhir.Response{}, err
 		}
 		b, err := message.ReadBundle(p.body)

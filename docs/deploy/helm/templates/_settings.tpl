@@ -51,6 +51,12 @@ encryption-key-file: /encryption/keys
   {{- /* toJson keeps a large number out of scientific notation. */}}
   {{- $_ := set $settings $name (ternary (toJson $value) $value (kindIs "float64" $value)) }}
 {{- end }}
+{{- if not (hasKey $settings "prescribers-ca") }}
+  {{- $_ := set $settings "prescribers-ca" "/certs/prescribers-ca.pem" }}
+{{- end }}
+{{- if not (hasKey $settings "prescribers-crl") }}
+  {{- $_ := set $settings "prescribers-crl" "/certs/prescribers-crl.pem" }}
+{{- end }}
 {{- range $name, $value := $settings }}
 - name: VERTEBRA_{{ $name | upper | replace "-" "_" }}
   value: {{ join "," $value | quote }}
