@@ -65,7 +65,8 @@ func services(e *Edge) edge.Services {
 	isWithheld := func(ctx context.Context, s systems.Subscription) (bool, error) {
 		return e.Deliverer.WithholdsSubscription(ctx, s) // the Deliverer does not exist yet
 	}
-	prescribing := operations.Config{Signatures: e.config.Signatures, Version: release.Tag, HasPrescribers: e.hasPrescribers}
+	prescribing := operations.Config{Index: demographics.Index{},
+		Signatures: e.config.Signatures, Version: release.Tag, HasPrescribers: e.hasPrescribers}
 	all := e.List(
 		patients,
 		e.Mount(summaries.New),
@@ -100,7 +101,7 @@ func services(e *Edge) edge.Services {
 		e.Mount(prescribing.New),
 		e.Mount(operations.NewForPatients),
 		e.Mount(proxies.New),
-		e.Mount(immunisations.New),
+		e.Mount(immunisations.Config{Index: demographics.Index{}}.New),
 		e.Mount(newborn.Config{FindSender: e.accesses.Writer}.New),
 		e.Mount(deaths.Config{People: deaths.People{
 			Index: demographics.Index{}, RecordDeath: demographics.RecordDeath, WithdrawDeath: demographics.WithdrawDeath,
@@ -122,7 +123,7 @@ func services(e *Edge) edge.Services {
 			CheckAddress: demographics.CheckHomeAddress, ChangePractice: demographics.ChangePractice,
 		}.New),
 		e.Mount(implants.New),
-		e.Mount(results.Config{FindSender: e.accesses.Writer}.NewReporting),
+		e.Mount(results.Config{FindSender: e.accesses.Writer, Index: demographics.Index{}}.NewReporting),
 		e.Mount(results.NewReading),
 		e.Mount(invitations.New),
 		e.Mount(ods.New),

@@ -222,7 +222,7 @@ func correctables() []correctable {
 	}, {
 		"a submitted line", func(r rig, by author) response { return r.submission(by, "finished") },
 		func(r rig, by author) response { return r.submission(by, "entered-in-error") },
-		shows(everything, `"resourceType":"Encounter"`), separate, applied, separate, separate,
+		shows(everything, `"resourceType":"Encounter"`), separate, applied, separate, applied,
 	}, {
 		"a child protection plan", func(r rig, by author) response { return r.plan(by, "WRONG") },
 		func(r rig, by author) response { return r.plan(by, "Leeds") },

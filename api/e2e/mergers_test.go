@@ -32,8 +32,7 @@ func TestACorrectedReportEndsCurrentOnAnyNode(t *testing.T) {
 				{"corrected", "04", "Melanoma", "skin"},
 			}
 			rng.Shuffle(len(documents), func(i, k int) { documents[i], documents[k] = documents[k], documents[i] })
-			// A correction replaces the only result with its number, whatever its tests, so the other report is not first.
-			documents = slices.Insert(documents, 1+rng.IntN(3), [4]string{"final", "03", "Potassium high", "potassium"})
+			documents = slices.Insert(documents, rng.IntN(4), [4]string{"final", "03", "Potassium high", "potassium"})
 			for _, d := range documents {
 				s, number := spines[rng.IntN(3)], []string{former.number, survivor.number}[rng.IntN(2)]
 				s.expect(s.ask("app:lab", "POST", labPath, numberedReport(number, d[0], d[1], d[2], d[3])), 200)

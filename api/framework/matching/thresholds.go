@@ -114,8 +114,8 @@ func SharesNothing(d Details, names []Name, births []string) bool {
 	c.birth = notRecorded
 	for _, birth := range births {
 		agreement := compareValues(d.Birth, birth)
-		if agreement == conflict && (strings.HasPrefix(birth, d.Birth) || strings.HasPrefix(d.Birth, birth)) {
-			agreement = equal // one side has only the year or the month
+		if agreement == conflict && isSameDate(birth, d.Birth) {
+			agreement = equal
 		}
 		c.birth = max(c.birth, agreement)
 	}
@@ -129,4 +129,21 @@ func SharesNothing(d Details, names []Name, births []string) bool {
 		}
 	}
 	return known >= 2
+}
+
+// contradictsOwner is the threshold of results, orders and vaccinations, which are filed by NHS number. Either the birth
+// date or the first name may be wrong, as with a typing mistake or a nickname, but not both. The family name proves
+// nothing, because relatives share it.
+func contradictsOwner(d Details, owner Identity) bool {
+	if isSameDate(d.Birth, owner.Birth) || Compare(d, owner).anyGiven != conflict {
+		return false
+	}
+	for _, name := range d.names() {
+		for _, given := range owner.Givens {
+			if abbreviates(fold(name.Given), fold(given)) {
+				return false
+			}
+		}
+	}
+	return true
 }

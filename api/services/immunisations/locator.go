@@ -43,6 +43,9 @@ func (s *server) recordKind() service.RecordKind {
 			if err != nil {
 				return fhir.Response{}, err
 			}
+			if _, err := s.checkOwner(ctx, d); err != nil {
+				return fhir.Response{}, err
+			}
 			ch := &change{server: s, call: c, person: record.Subject(d.subject())}
 			resp, err := ch.put(ctx, d, nil)
 			if taken := (duplicate{}); errors.As(err, &taken) && d.person != "" { // it may be under a merged number

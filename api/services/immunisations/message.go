@@ -33,6 +33,11 @@ func (s *server) onPublish(ctx context.Context, c service.Call, message service.
 	sent, _ := fhir.ParseDateTime(resource.Get("meta").Get("lastUpdated").Str())
 	status := resource.Get("status").Str()
 	withdraws := message.Withdraws || status == "not-done" || status == "entered-in-error"
+	if !withdraws { // subscribers would misfile the dose too, so the message is not forwarded either
+		if _, err := s.checkOwner(ctx, draft{resource: resource, person: message.Person}); err != nil {
+			return err
+		}
+	}
 	lineage, err := sender.LineageOf(ctx, s.env.Store.Within(directory.MaxAge), c.Caller(), s.env.Now())
 	if err != nil {
 		return err

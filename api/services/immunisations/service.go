@@ -11,7 +11,9 @@ import (
 	"google.golang.org/genproto/googleapis/api/httpbody"
 
 	"vertebra/api/fhir"
+	fhirvalidate "vertebra/api/fhir/validate"
 	"vertebra/api/framework/alias"
+	"vertebra/api/framework/matching"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/sender"
 	"vertebra/api/framework/service"
@@ -22,9 +24,15 @@ import (
 
 const prefix = "/immunisation-fhir-api/FHIR/R4"
 
+// Config configures the service.
+type Config struct {
+	// Index has the former names of patients.
+	Index matching.Index
+}
+
 // New returns the immunisation service.
-func New(env *service.Env) service.Module {
-	s := &server{env: env}
+func (c Config) New(env *service.Env) service.Module {
+	s := &server{env: env, index: c.Index}
 	kind := s.recordKind()
 	return service.Module{
 		Name:    "immunisations",
@@ -45,7 +53,8 @@ func New(env *service.Env) service.Module {
 
 type server struct {
 	vertebrav1.UnsafeImmunisationsServer
-	env *service.Env
+	env   *service.Env
+	index matching.Index
 }
 
 func (s *server) url(id string) string {
@@ -115,6 +124,16 @@ func (s *server) validated(ctx context.Context, resource *fhir.Value) (draft, er
 	return validate(resource, types, s.env.Now())
 }
 
+// checkOwner rejects a draft whose Patient is not the owner of its NHS number, or returns the sandbox's warning.
+func (s *server) checkOwner(ctx context.Context, d draft) (warning string, err error) {
+	for _, contained := range d.resource.Get("contained").List() {
+		if contained.Get("resourceType").Str() == "Patient" {
+			return matching.OwnerCheck{Env: s.env, Index: s.index}.Check(ctx, d.person, contained)
+		}
+	}
+	return "", nil
+}
+
 // CreateImmunization implements vertebrav1.ImmunisationsServer.
 func (s *server) CreateImmunization(ctx context.Context, r *vertebrav1.CreateImmunizationRequest) (*httpbody.HttpBody, error) {
 	create := service.Operation{Name: "CreateImmunization", Writes: true, Body: service.Body(r.GetBody())}
@@ -141,7 +160,12 @@ func (s *server) CreateImmunization(ctx context.Context, r *vertebrav1.CreateImm
 		if err != nil {
 			return fhir.Response{}, err
 		}
-		return ch.place(ctx, d, 201, nil)
+		warning, err := s.checkOwner(ctx, d)
+		if err != nil {
+			return fhir.Response{}, err
+		}
+		resp, err := ch.place(ctx, d, 201, nil)
+		return fhirvalidate.Warn(resp, warning), err
 	})
 }
 
@@ -203,7 +227,11 @@ func (s *server) UpdateImmunization(ctx context.Context, r *vertebrav1.UpdateImm
 		if err != nil {
 			return fhir.Response{}, err
 		}
-		return s.changeRecord(ctx, c, id, body, func(ch *change) (fhir.Response, error) {
+		var warning string
+		resp, err := s.changeRecord(ctx, c, id, body, func(ch *change) (_ fhir.Response, err error) {
+			if warning, err = s.checkOwner(ctx, d); err != nil {
+				return fhir.Response{}, err
+			}
 			ch.restores = ch.holder.Restrictions != nil
 			d := ch.renumbered(d)
 			check := func(old vaccination) error { return checkUpdate(old, d, version, may) }
@@ -223,6 +251,7 @@ func (s *server) UpdateImmunization(ctx context.Context, r *vertebrav1.UpdateImm
 			}
 			return resp, err
 		})
+		return fhirvalidate.Warn(resp, warning), err
 	})
 }
 

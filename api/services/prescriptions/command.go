@@ -61,6 +61,8 @@ type Order struct {
 	By Actor
 	// SignatureFails reports that the signature is present but invalid.
 	SignatureFails bool
+	// If set, Rejection is the error for a new order. A retry still succeeds, because its order can be dispensed.
+	Rejection error
 	// Body is the message as it was sent.
 	Body []byte
 	// If set, Same reports whether a stored order has the same content as this one.

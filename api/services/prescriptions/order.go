@@ -30,6 +30,9 @@ func order(tx *txn.Tx, o *Order, version uint64, now time.Time) (Result, error) 
 			return Result{}, Duplicate
 		}
 	}
+	if o.Rejection != nil {
+		return Result{}, o.Rejection
+	}
 	dead, err := deceased(tx, o.Person)
 	if err != nil {
 		return Result{}, err

@@ -70,9 +70,6 @@ func (u *upload) judge(all []*match) verdict {
 			return verdict{match: corrected(tests, candidates)}
 		}
 	}
-	if len(own) == 1 { // the correction may be of the test itself
-		return verdict{match: own[0]}
-	}
 	return verdict{}
 }
 

@@ -30,8 +30,8 @@ func TestWhichReportADocumentBelongsTo(t *testing.T) {
 			{"C corrected 3 k", "F final 2 k"}, {"C corrected 3", "F final 2 k"}, {"C corrected 3 k", "F final 2"},
 			{"P partial 1 k", "C corrected 3 k", "F final 2 k"}, {"F final 2 k", "C corrected 3 k", "P partial 1 k"},
 			{"B amended 3 k", "C corrected 4 k", "F final 2 k"}, {"C corrected 3 k", "F final 2 k", "F final 2 k"},
-			{"F final 2 k", "C corrected 3 na"},
 		},
+		"[C F]": {{"F final 2 k", "C corrected 3 na"}, {"F final 1 k", "C corrected 3 na", "G final 2 na"}},
 		"[C P]": {
 			{"P preliminary 1 k", "F final 2 k", "C corrected 3 k"}, {"P registered 1 k", "F final 2 k na", "C entered-in-error 3"},
 		},
@@ -95,7 +95,7 @@ func TestACorrectionEndsCurrentInEveryOrder(t *testing.T) {
 		history, want := rapid.Permutation(history).Draw(t, "order"), []string{"C"}
 		for i := range rapid.IntRange(0, 2).Draw(t, "others") {
 			name, hour := fmt.Sprint("G", i), rapid.IntRange(1, 9).Draw(t, "hour")
-			at := rapid.IntRange(1, len(history)).Draw(t, "place") // a correction replaces the only result with its number
+			at := rapid.IntRange(0, len(history)).Draw(t, "place")
 			history, want = slices.Insert(history, at, fmt.Sprint(name, " final ", hour, " na")), append(want, name)
 		}
 		f := newFixture(t)

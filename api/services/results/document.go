@@ -9,6 +9,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/schema"
 	"vertebra/api/fhir/validate"
+	"vertebra/api/framework/matching"
 	"vertebra/api/framework/rest"
 )
 
@@ -71,6 +72,25 @@ func resourcesOf(bundle *fhir.Value, resourceType string) (found []*fhir.Value) 
 		}
 	}
 	return found
+}
+
+// subject returns the Patient that the document is about, or nil if it has none, or several that could be meant.
+func (d document) subject() *fhir.Value {
+	reference := resourcesOf(d.bundle, "Composition")[0].Get("subject").Get("reference").Str()
+	for _, entry := range d.bundle.Get("entry").List() {
+		resource := entry.Get("resource")
+		isNamed := reference == entry.Get("fullUrl").Str() || reference == "Patient/"+resource.Get("id").Str()
+		if reference != "" && isNamed && resource.Get("resourceType").Str() == "Patient" {
+			return resource
+		}
+	}
+	patients := resourcesOf(d.bundle, "Patient")
+	for _, patient := range patients {
+		if len(patients) == 1 || matching.DetailsOf(patient).Number == d.patient {
+			return patient
+		}
+	}
+	return nil
 }
 
 // findRequester follows the references from the Composition to the ODS code of the requesting organisation.

@@ -11,6 +11,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/alias"
+	"vertebra/api/framework/matching"
 	"vertebra/api/framework/paging"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/rest"
@@ -54,6 +55,7 @@ type server struct {
 	vertebrav1.UnsafeLaboratoryResultsServer
 	env        *service.Env
 	findSender sender.Lookup
+	index      matching.Index
 }
 
 func (s *server) documentURL(id string) string {

@@ -9,9 +9,11 @@ import (
 	"google.golang.org/genproto/googleapis/api/httpbody"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/validate"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/alias"
 	"vertebra/api/framework/directory"
+	"vertebra/api/framework/matching"
 	"vertebra/api/framework/ordering"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/rest"
@@ -38,6 +40,8 @@ const (
 type Config struct {
 	// FindSender finds the sender of a legacy result.
 	FindSender sender.Lookup
+	// Index has the former names of patients.
+	Index matching.Index
 }
 
 // NewReporting returns the service to which laboratories send results.
@@ -46,7 +50,7 @@ func (c Config) NewReporting(env *service.Env) service.Module {
 		Name: "pathology",
 		API: service.API{
 			Prefix: "/pathology-laboratory-reporting/FHIR/R4", ContentTypes: rest.ContentTypes(), ContentTypeOptional: true,
-			Proto: service.Bind[vertebrav1.PathologyServer](&server{env: env, findSender: c.FindSender},
+			Proto: service.Bind[vertebrav1.PathologyServer](&server{env: env, findSender: c.FindSender, index: c.Index},
 				vertebrav1.RegisterPathologyServer, vertebrav1.RegisterPathologyHandlerServer),
 		},
 		Access: rest.Access(access.Policy{{
@@ -66,14 +70,23 @@ func (s *server) ReportResult(ctx context.Context, r *vertebrav1.CreateResourceR
 		if err != nil {
 			return none, err
 		}
+		var warning string
+		if statusOf(d.bundle) != "entered-in-error" { // a withdrawal repeats the details of a result that was misfiled
+			c.Audit().AddPatient(record.Subject(d.patient))
+			warning, err = matching.OwnerCheck{Env: s.env, Index: s.index}.Check(ctx, d.patient, d.subject())
+			if err != nil {
+				return none, err
+			}
+		}
 		lineage, err := sender.LineageOf(ctx, s.env.Store.Within(directory.MaxAge), c.Caller(), s.env.Now())
 		if err != nil {
 			return none, err
 		}
 		request := c.Request().ID(op.Body.Data)
-		return ordering.Run(ctx, s.env, c, request, func(ch *ordering.Change) (fhir.Response, error) {
+		resp, err := ordering.Run(ctx, s.env, c, request, func(ch *ordering.Change) (fhir.Response, error) {
 			return s.report(ctx, c, &upload{document: d, change: ch, lineage: lineage}, request)
 		})
+		return validate.Warn(resp, warning), err
 	})
 }
 

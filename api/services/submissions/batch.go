@@ -59,11 +59,18 @@ func readBatch(ctx context.Context, w *background.Worker, f *file, organisation 
 // storeBatch stores the lines and sets their results, and returns when the writes are visible. Matching reads data up
 // to age old. With job.ErrSuperseded, it returns the newer stamp that it found.
 func (s *server) storeBatch(ctx context.Context, lines []*line, stamp uint64, from sender, age time.Duration) (ahead uint64, err error) {
+	predecessors, err := s.predecessors(ctx, from.organisation)
+	if err != nil {
+		return 0, err
+	}
 	err = s.inStripes(ctx, len(lines), func(ctx context.Context, i int) error {
-		if l := lines[i]; l.id != "" && !l.deletes {
-			return s.match(ctx, l, age)
+		l := lines[i]
+		if l.id != "" && !l.deletes {
+			if err := s.match(ctx, l, age); err != nil {
+				return err
+			}
 		}
-		return nil
+		return s.inherit(ctx, l, predecessors, age)
 	})
 	if err != nil {
 		return 0, err
@@ -88,35 +95,39 @@ func (s *server) storeBatch(ctx context.Context, lines []*line, stamp uint64, fr
 	}
 	if err := s.env.Store.UpdateMany(ctx, updates.updates); err != nil {
 		for _, c := range claims {
-			ahead = max(ahead, c.owner.stamp)
+			ahead = max(ahead, c.stamp)
 		}
 		return ahead, err
 	}
 	for _, c := range claims {
 		for i, l := range c.lines {
-			l.verdict = c.owner.verdicts[i]
+			l.verdict = c.verdicts[i]
 		}
 	}
 	return 0, s.settle(ctx, claims, from)
 }
 
-// match finds the patient of a line, or marks the line as unmatched.
-func (s *server) match(ctx context.Context, l *line, age time.Duration) (err error) {
-	var result matching.Result
+// find matches the subject of a line.
+func (s *server) find(ctx context.Context, l *line, age time.Duration) (matching.Result, error) {
 	matcher := matching.Matcher{Store: s.env.Store, Index: s.index, Age: age}
 	switch {
 	case !l.byNumber:
-		result, err = matcher.Match(ctx, l.details)
+		return matcher.Match(ctx, l.details)
 	case len(l.details.Names) > 0 || l.details.Gender != "":
-		result, err = matcher.MatchNumber(ctx, l.details)
-	default:
-		result, err = holder(ctx, s.env.Store.Within(age), l.details.Number)
+		return matcher.MatchNumber(ctx, l.details)
 	}
+	return holder(ctx, s.env.Store.Within(age), l.details.Number)
+}
+
+// match finds the patient of a line, or marks the line as unmatched.
+func (s *server) match(ctx context.Context, l *line, age time.Duration) error {
+	result, err := s.find(ctx, l, age)
 	if err != nil {
 		return err
 	}
 	if result.Outcome == matching.Matched {
 		l.verdict = lineResult{step: result.Step}
+		matcher := matching.Matcher{Store: s.env.Store, Index: s.index, Age: age}
 		if l.person, err = matcher.NumberFor(ctx, l.details, result); err != nil {
 			return err
 		}

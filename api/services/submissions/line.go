@@ -24,6 +24,8 @@ type line struct {
 	id      string
 	owner   record.Key
 	deletes bool
+	// system and value are the identifier. If predecessor is set, id and owner are those of that organisation.
+	system, value, predecessor string
 	// resource has no subject, no id and no contained Patient, and content is its type and hash.
 	resource *fhir.Value
 	content  content
@@ -110,7 +112,8 @@ func (l *line) parse(organisation string) reason {
 		sum := sha256.Sum256(v.AppendJSON(make([]byte, 0, len(l.text))))
 		l.resource, l.content = v, content{kind, [16]byte(sum[:])}
 	}
-	l.id, l.owner = identify(organisation, strings.TrimSpace(identifier.Get("system").Str()), value)
+	l.system, l.value = strings.TrimSpace(identifier.Get("system").Str()), value
+	l.id, l.owner = identify(organisation, l.system, l.value)
 	return 0
 }
 
@@ -163,7 +166,7 @@ func checkDate(name string, v *fhir.Value) reason {
 func (l *line) takeSubject(v *fhir.Value) reason {
 	subject := v.Get("subject")
 	reference := strings.TrimSpace(subject.Get("reference").Str())
-	written := nhsNumberIn(subject.Get("identifier"))
+	written := matching.NumberIn(subject.Get("identifier"))
 	var patients, others []*fhir.Value
 	for _, c := range v.Get("contained").List() {
 		if c.Get("resourceType").Str() == "Patient" {
@@ -194,7 +197,7 @@ func (l *line) takeSubject(v *fhir.Value) reason {
 	case patient == nil && !valid:
 		return badNumber
 	case patient != nil:
-		l.details, l.local = detailsOf(patient), "#"+patient.Get("id").Str()
+		l.details, l.local = matching.DetailsOf(patient), "#"+patient.Get("id").Str()
 		birth := patient.Get("birthDate")
 		if _, good := fhir.ParseDate(l.details.Birth); !good && birth != nil && birth.Kind != fhir.KindNull && (birth.Kind != fhir.KindString || l.details.Birth != "") {
 			return badBirthDate
@@ -206,59 +209,6 @@ func (l *line) takeSubject(v *fhir.Value) reason {
 		l.details.Number = number
 	}
 	return 0
-}
-
-// nhsNumberIn returns an identifier's value if its system is absent or that of NHS numbers, and otherwise "".
-func nhsNumberIn(identifier *fhir.Value) string {
-	value := identifier.Get("value")
-	if system := strings.TrimSpace(identifier.Get("system").Str()); value == nil || value.Kind == fhir.KindNull || system != "" && !strings.EqualFold(system, people.NumberSystem) {
-		return ""
-	}
-	return strings.TrimSpace(value.Text) // may be a JSON number
-}
-
-func detailsOf(patient *fhir.Value) matching.Details {
-	d := matching.Details{Gender: strings.ToLower(strings.TrimSpace(patient.Get("gender").Str())), Birth: strings.TrimSpace(patient.Get("birthDate").Str())}
-	for _, identifier := range patient.Get("identifier").List() {
-		if n, valid := fhir.ReadNumber(nhsNumberIn(identifier)); valid && d.Number == "" && identifier.Get("system") != nil {
-			d.Number = n
-		}
-	}
-	// Matching treats the first name in the list, and the postcode, as current.
-	var former []matching.Name
-	for _, name := range patient.Get("name").List() {
-		var given []string
-		for _, one := range name.Get("given").List() {
-			given = append(given, clip(one.Str()))
-		}
-		n := matching.NewName(clip(name.Get("family").Str()), given)
-		if use := name.Get("use").Str(); use == "old" || use == "maiden" {
-			former = append(former, n)
-		} else {
-			d.Names = append(d.Names, n)
-		}
-	}
-	d.Names = append(d.Names, former...)
-	d.Names = d.Names[:min(len(d.Names), matching.MaxNames)]
-	for _, address := range patient.Get("address").List() {
-		if code, home := clip(address.Get("postalCode").Str()), address.Get("use").Str() == "home"; code != "" && (home || d.Postcode == "") {
-			d.Postcode = code
-			if home {
-				break
-			}
-		}
-	}
-	return d
-}
-
-// clip trims a search value and truncates it, with the same limit as the batch trace.
-func clip(text string) string {
-	const most = 100
-	if text = strings.TrimSpace(text); len(text) <= most {
-		return text
-	}
-	runes := []rune(text)
-	return string(runes[:min(len(runes), most)])
 }
 
 // body returns the resource to store for a patient.

@@ -1,6 +1,7 @@
 package submissions
 
 import (
+	"cmp"
 	"encoding/binary"
 	"slices"
 	"time"
@@ -102,19 +103,31 @@ type claim struct {
 	// yet.
 	owner   owner
 	changed bool
+	// stamp is the last one that the transaction found, and verdicts holds the results of the lines.
+	stamp    uint64
+	verdicts []lineResult
 }
 
 // decide computes the result of each line, and writes the owner's final state.
 func (c *claim) decide(tx *txn.Tx, stamp uint64, from sender, now time.Time) (err error) {
 	key, o := c.lines[0].owner, &c.owner
 	c.changed = false
-	switch *o, _, err = owners.Get(tx, key); {
-	case err != nil:
+	if *o, _, err = owners.Get(tx, key); err != nil {
 		return err
-	case o.stamp > stamp:
+	}
+	last, stampKey := o, c.lines[0].stampKey(from)
+	if stampKey != key {
+		last = new(owner)
+		if *last, _, err = owners.Get(tx, stampKey); err != nil {
+			return err
+		}
+	}
+	c.stamp, c.verdicts = last.stamp, last.verdicts
+	switch {
+	case last.stamp > stamp:
 		return job.ErrSuperseded
-	case o.stamp == stamp && len(o.verdicts) == len(c.lines):
-		owners.Put(tx, key, *o) // unchanged, but a follower confirms a write faster than a read
+	case last.stamp == stamp && len(last.verdicts) == len(c.lines):
+		owners.Put(tx, stampKey, *last) // unchanged, but a follower confirms a write faster than a read
 		return nil
 	}
 	var before record.Record
@@ -124,7 +137,8 @@ func (c *claim) decide(tx *txn.Tx, stamp uint64, from sender, now time.Time) (er
 		}
 	}
 	person, held, waits := o.person, o.content, o.waits && before.Version != 0
-	o.stamp, o.verdicts = stamp, make([]lineResult, len(c.lines))
+	last.stamp, last.verdicts = stamp, make([]lineResult, len(c.lines))
+	c.verdicts = last.verdicts
 	for i, l := range c.lines {
 		v := l.verdict
 		switch {
@@ -136,12 +150,15 @@ func (c *claim) decide(tx *txn.Tx, stamp uint64, from sender, now time.Time) (er
 		case person != "":
 			v.outcome = replaced
 		}
-		if o.verdicts[i], waits = v, v.outcome == unmatched; !waits {
+		if last.verdicts[i], waits = v, v.outcome == unmatched; !waits {
 			person, held = l.person, l.content
 		}
 	}
 	c.changed, o.waits = o.setState(person, held), waits
 	owners.Put(tx, key, *o)
+	if stampKey != key {
+		owners.Put(tx, stampKey, *last)
+	}
 	if waits {
 		k := unmatchedLine{stamp: stamp, until: now.Add(keepTime), from: from, text: c.lines[len(c.lines)-1].text}
 		k.put(tx, key, now)
@@ -205,7 +222,7 @@ func (p placement) add(tx *txn.Tx, organisation string, now time.Time) error {
 	tx.Require(key, held.Version)
 	tx.Require(fenceKey, fence.Version)
 	if p.line != nil {
-		tx.Put(record.Write{Key: key, Version: p.state, Attributes: []byte(p.line.content.kind + "\x00" + organisation), Body: p.line.body(p.person, now)})
+		tx.Put(record.Write{Key: key, Version: p.state, Attributes: []byte(p.line.content.kind + "\x00" + cmp.Or(p.line.predecessor, organisation)), Body: p.line.body(p.person, now)})
 		return nil
 	}
 	tx.Put(record.Write{Key: fenceKey, Version: p.state})

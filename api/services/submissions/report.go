@@ -38,6 +38,7 @@ const (
 	numberOfAnother
 	severalWithPlaceholder
 	onlyPlaceholders
+	inheritedWithoutSubject
 )
 
 // unmatchedReason returns why the details matched no patient.
@@ -76,6 +77,8 @@ func (r reason) message() (code, text string) {
 		return "subject", "The subject has no identifier that is an NHS number, and does not refer to a contained Patient."
 	case badNumber:
 		return "subject", "The subject's NHS number is not ten digits with a valid check digit."
+	case inheritedWithoutSubject:
+		return "subject", "A closed organisation has submitted this identifier. To delete its resource, name the patient."
 	case badDate:
 		return "date", "A date is not written as 2026-10-01 or 2026-10-01T09:30:00Z, or does not exist."
 	case backwardPeriod:

@@ -119,6 +119,16 @@ func (s *server) retry(ctx context.Context, k unmatchedLine) (matched bool, err 
 		return true, nil
 	}
 	c, key := &claim{lines: []*line{l}}, l.owner
+	predecessors, err := s.predecessors(ctx, k.from.organisation)
+	if err != nil {
+		return false, err
+	}
+	if err := s.inherit(ctx, l, predecessors, time.Second); err != nil {
+		return false, err
+	}
+	if l.predecessor != "" {
+		return true, s.retryInherited(ctx, l, key, k)
+	}
 	err = s.env.Store.Update(ctx, key.Subject, func(tx *txn.Tx) (err error) {
 		if c.owner, _, err = owners.Get(tx, key); err != nil || !c.owner.waits || l.person == "" {
 			return err

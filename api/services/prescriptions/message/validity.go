@@ -30,6 +30,19 @@ func (b *Bundle) Warning(arrived time.Time) string {
 	return `validity-ended="MedicationRequest.dispenseRequest.validityPeriod.end"`
 }
 
+// ValidityEnded returns the error for an order whose validity period has ended.
+func ValidityEnded() error {
+	return invalidValue("MedicationRequest.dispenseRequest.validityPeriod.end: the validity period has ended").
+		WithDetail("write a new order whose validity period ends today or later")
+}
+
+// Subject returns the NHS number of a valid order and its Patient, which may be nil.
+func (b *Bundle) Subject() (fhir.Number, *fhir.Value) {
+	request := b.resource("MedicationRequest")
+	patient := b.resolve(request.Get("subject"), request)
+	return fhir.Number(identifier(patient, nhsNumberSystem)), patient
+}
+
 // isValidPeriod reports whether a validity period ends no earlier than it starts, and at most 12 months later. Each
 // limit is met if either the dates as written or the instants meet it. start and end must be valid, or nil if absent.
 func isValidPeriod(start, end *fhir.Value, now time.Time) bool {

@@ -13,6 +13,7 @@ import (
 	"vertebra/api/fhir/validate"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/directory"
+	"vertebra/api/framework/matching"
 	"vertebra/api/framework/service"
 	"vertebra/api/proto/vertebra/v1"
 	"vertebra/api/services/prescriptions"
@@ -25,6 +26,8 @@ import (
 type Config struct {
 	// Signatures determines how the signatures of orders are checked.
 	Signatures message.Signatures
+	// Index has the former names of patients.
+	Index matching.Index
 	// Version is the software version in the CapabilityStatement.
 	Version string
 	// HasPrescribers reports whether an application is registered for prescribing.
@@ -33,7 +36,7 @@ type Config struct {
 
 // New returns the electronic prescription service.
 func (c Config) New(env *service.Env) service.Module {
-	s := &server{env: env, signatures: c.Signatures, version: c.Version, hasPrescribers: c.HasPrescribers}
+	s := &server{env: env, signatures: c.Signatures, index: c.Index, version: c.Version, hasPrescribers: c.HasPrescribers}
 	return service.Module{
 		Name:    "prescriptions",
 		Records: s.recordTypes(),
@@ -77,6 +80,7 @@ type server struct {
 	vertebrav1.UnsafePrescriptionsServer
 	env        *service.Env
 	signatures message.Signatures
+	index      matching.Index
 	version    string
 	// wanted is set once a prescriber has been turned away because the node lacks CAs or CRLs.
 	wanted atomic.Bool
@@ -109,10 +113,16 @@ func (s *server) ProcessMessage(ctx context.Context, r *vertebrav1.ProcessMessag
 				p.logSenderMismatch(ctx, order.By)
 				err = s.checkNomination(ctx, order.Nominated)
 			}
+			var arrived arrival
+			if err == nil {
+				arrived, err = s.checkArrival(ctx, b)
+				order.Rejection = arrived.rejection
+			}
 			if err == nil {
 				result, err = p.orderRules(order.Person).Order(ctx, &order, p.request())
 			}
 			response, err := p.done(result, err)
+			response = validate.Warn(response, arrived.warning)
 			return national.Finish(withWarning(response, b, cmp.Or(result.At, s.env.Now())), err)
 		case message.UpdateEvent:
 			return p.cancel(ctx, b)
@@ -159,7 +169,12 @@ func (s *server) PrepareOrder(ctx context.Context, r *vertebrav1.PrepareOrderReq
 		if err != nil {
 			return fhir.Response{}, err
 		}
-		return p.checked(ctx, b, b.NationalFaults(), digest)
+		arrived, err := s.checkArrival(ctx, b)
+		if err = cmp.Or(err, arrived.rejection); err != nil {
+			return fhir.Response{}, err
+		}
+		response, err := p.checked(ctx, b, b.NationalFaults(), digest)
+		return validate.Warn(response, arrived.warning), err
 	})
 }
 
@@ -181,6 +196,10 @@ func (s *server) ValidateMessage(ctx context.Context, r *vertebrav1.ValidateMess
 			return p.reject(err)
 		}
 		b, _ := message.ReadBundle(p.body) // only an order can have a warning
+		// The patient is not compared, because this operation needs no right to prescribe.
+		if !s.env.Sandbox && b.Warning(s.env.Now()) != "" {
+			return fhir.Response{}, message.ValidityEnded()
+		}
 		faults := b.NationalFaults()
 		return p.checked(ctx, b, faults, message.ValidationOutcome(faults, s.env.Now()))
 	})
