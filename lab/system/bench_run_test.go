@@ -104,16 +104,16 @@ func TestBenchFiles(t *testing.T) {
 		status    int
 		wantText  string
 	}{
-		{[]string{"compare", same, same}, 0, "cannot tell"},
-		{[]string{"compare", same, slower}, cli.ExitFindings, "slower"},
-		{[]string{"compare", slower, same, "--paired"}, 0, "faster"},
-		{[]string{"gate", "--limits", limits, same}, 0, ""},
-		{[]string{"gate", "--limits", limits, same, slower}, cli.ExitFindings, ""},
-		{[]string{"report", "--html", page, same, slower}, 0, "patient-read"},
+		{[]string{"bench", "compare", same, same}, 0, "cannot tell"},
+		{[]string{"bench", "compare", same, slower}, cli.ExitFindings, "slower"},
+		{[]string{"bench", "compare", slower, same, "--paired"}, 0, "faster"},
+		{[]string{"bench", "gate", "--limits", limits, same}, 0, ""},
+		{[]string{"bench", "gate", "--limits", limits, same, slower}, cli.ExitFindings, ""},
+		{[]string{"bench", "report", "--html", page, same, slower}, 0, "patient-read"},
 	} {
 		p := newTestProgram()
-		if status := p.Run(t.Context(), append([]string{"bench"}, test.arguments...)); status != test.status || !strings.Contains(p.out.String(), test.wantText) {
-			t.Errorf("%s: status %d, want %d with %q\n%s%s", test.arguments[0], status, test.status, test.wantText, p.out.String(), p.err.String())
+		if status := p.Run(t.Context(), test.arguments); status != test.status || !strings.Contains(p.out.String(), test.wantText) {
+			t.Errorf("%s: status %d, want %d with %q\n%s%s", test.arguments[1], status, test.status, test.wantText, p.out.String(), p.err.String())
 		}
 	}
 	text, err := os.ReadFile(page)
