@@ -40,12 +40,15 @@ type majority struct {
 }
 
 // noteRound records a round that began at a time. A peer reports only the leader that it follows itself, so nodes that
-// are cut off together cannot vouch for each other. busy means that saturated cores may explain a slow round.
+// are cut off together cannot vouch for each other. busy means that the node's cores are saturated.
+//
+// Saturated cores explain a late response, but not the lack of any. They must not excuse that, because the requests that
+// pile up behind bad links are themselves a load.
 func (m *majority) noteRound(began time.Time, own ControlContact, reports map[string]witnessReport, busy bool) {
 	found, prompt := own.Follows, own.Current
 	for _, report := range reports {
 		found = found || report.followsControl
-		prompt = prompt || report.took <= promptWithin
+		prompt = prompt || busy || report.took <= promptWithin
 	}
 	if found {
 		m.leaderlessSince.Store(nil)
@@ -53,7 +56,7 @@ func (m *majority) noteRound(began time.Time, own ControlContact, reports map[st
 		m.leaderlessSince.CompareAndSwap(nil, &began)
 	}
 	m.bad <<= 1
-	if !prompt && !busy {
+	if !prompt {
 		m.bad |= 1
 	}
 	if count := bits.OnesCount8(m.bad); count >= failsAt {

@@ -16,7 +16,8 @@ func TestMajority(t *testing.T) {
 		'.': {own: ControlContact{Follows: true, Current: true}},
 		'd': {reports: map[string]witnessReport{"a": {true, promptWithin}}},                                    // a detour
 		'l': {own: ControlContact{Follows: true}, reports: map[string]witnessReport{"a": {true, time.Second}}}, // lossy
-		'b': {own: ControlContact{Follows: true}, busy: true},
+		'b': {own: ControlContact{Follows: true}, reports: map[string]witnessReport{"a": {true, time.Second}}, busy: true},
+		's': {own: ControlContact{Follows: true}, busy: true},     // saturated, and no peer responds
 		'e': {reports: map[string]witnessReport{"a": {false, 0}}}, // no peer has a leader either
 		'x': {},                                                   // cut off
 	}
@@ -24,6 +25,7 @@ func TestMajority(t *testing.T) {
 	for name, script := range map[string][2]string{
 		"one cut link":          {"..dddddddddd..", "yyyyyyyyyyyyyy"},
 		"saturated cores":       {"..bbbbbbbbbb..", "yyyyyyyyyyyyyy"},
+		"saturated and lossy":   {"..ssbsssssss", "yyyyyynnnnnn"},
 		"a short outage":        {"..xxx.......", "yyyyyyyyyyyy"},
 		"no majority":           {"..eeeeeeee..", "yyyyyynnnnyy"},
 		"cut off":               {"..xxxxxx........", "yyyyynnnnnnnnnyy"},
