@@ -78,7 +78,8 @@ func headers(method string, operation object) []any {
 	}
 	if method == "get" {
 		return append(all,
-			header("Cache-Control", "max-age=5: any replica no older than five seconds. Nothing or no-cache: linearizable.", false),
+			header("Vertebra-Max-Age", "5: any replica no older than five seconds. Nothing: linearizable.", false),
+			header("Cache-Control", "no-cache: linearizable. max-age=5: as Vertebra-Max-Age, unless a proxy may have added it.", false),
 			header("Vertebra-Position", "A position from an earlier response. The read is at least as new.", false))
 	}
 	if id, _ := operation["operationId"].(string); strings.HasSuffix(id, "_PatchPatient") || strings.HasSuffix(id, "_ReplaceCoverage") {

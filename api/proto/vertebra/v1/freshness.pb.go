@@ -23,7 +23,7 @@ const (
 )
 
 // The consistency of a read. An empty message means linearizable: the read sees every write acknowledged before it
-// began. HTTP and unary gRPC calls use the cache-control and vertebra-position headers for the same purpose.
+// began. HTTP and unary gRPC calls use the vertebra-max-age and vertebra-position headers for the same purpose.
 type Freshness struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The maximum staleness of the replica that serves the read. If it is absent or zero, and at_least is not set, the

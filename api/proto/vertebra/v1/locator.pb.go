@@ -91,6 +91,60 @@ func (Kind) EnumDescriptor() ([]byte, []int) {
 	return file_vertebra_v1_locator_proto_rawDescGZIP(), []int{0}
 }
 
+// What a put does to a patient.
+type Effect int32
+
+const (
+	// The record is not a Patient that was put.
+	Effect_EFFECT_UNSPECIFIED Effect = 0
+	Effect_EFFECT_CREATED     Effect = 1
+	Effect_EFFECT_CHANGED     Effect = 2
+	Effect_EFFECT_UNCHANGED   Effect = 3
+)
+
+// Enum value maps for Effect.
+var (
+	Effect_name = map[int32]string{
+		0: "EFFECT_UNSPECIFIED",
+		1: "EFFECT_CREATED",
+		2: "EFFECT_CHANGED",
+		3: "EFFECT_UNCHANGED",
+	}
+	Effect_value = map[string]int32{
+		"EFFECT_UNSPECIFIED": 0,
+		"EFFECT_CREATED":     1,
+		"EFFECT_CHANGED":     2,
+		"EFFECT_UNCHANGED":   3,
+	}
+)
+
+func (x Effect) Enum() *Effect {
+	p := new(Effect)
+	*p = x
+	return p
+}
+
+func (x Effect) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Effect) Descriptor() protoreflect.EnumDescriptor {
+	return file_vertebra_v1_locator_proto_enumTypes[1].Descriptor()
+}
+
+func (Effect) Type() protoreflect.EnumType {
+	return &file_vertebra_v1_locator_proto_enumTypes[1]
+}
+
+func (x Effect) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Effect.Descriptor instead.
+func (Effect) EnumDescriptor() ([]byte, []int) {
+	return file_vertebra_v1_locator_proto_rawDescGZIP(), []int{1}
+}
+
 // The records to read for one patient.
 type Selection struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -419,7 +473,9 @@ type Record struct {
 	// The FHIR JSON. Empty in the response to a put.
 	Json []byte `protobuf:"bytes,2,opt,name=json,proto3" json:"json,omitempty"`
 	// The version that If-Match is compared with; 0 when the kind has none.
-	Version       uint64 `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"`
+	Version uint64 `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"`
+	// What the put of a Patient has done, or what a preview says that it would do.
+	Effect        Effect `protobuf:"varint,4,opt,name=effect,proto3,enum=vertebra.v1.Effect" json:"effect,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -473,6 +529,13 @@ func (x *Record) GetVersion() uint64 {
 		return x.Version
 	}
 	return 0
+}
+
+func (x *Record) GetEffect() Effect {
+	if x != nil {
+		return x.Effect
+	}
+	return Effect_EFFECT_UNSPECIFIED
 }
 
 type WriteRequest struct {
@@ -675,6 +738,7 @@ type Operation struct {
 	//	*Operation_Get
 	//	*Operation_PutPerson
 	//	*Operation_PatchPerson
+	//	*Operation_PreviewPerson
 	Operation     isOperation_Operation `protobuf_oneof:"operation"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -744,6 +808,15 @@ func (x *Operation) GetPatchPerson() *PatchPerson {
 	return nil
 }
 
+func (x *Operation) GetPreviewPerson() *PreviewPerson {
+	if x != nil {
+		if x, ok := x.Operation.(*Operation_PreviewPerson); ok {
+			return x.PreviewPerson
+		}
+	}
+	return nil
+}
+
 type isOperation_Operation interface {
 	isOperation_Operation()
 }
@@ -763,21 +836,31 @@ type Operation_PatchPerson struct {
 	PatchPerson *PatchPerson `protobuf:"bytes,3,opt,name=patch_person,json=patchPerson,proto3,oneof"`
 }
 
+type Operation_PreviewPerson struct {
+	// Find out what a put would do, without storing anything.
+	PreviewPerson *PreviewPerson `protobuf:"bytes,4,opt,name=preview_person,json=previewPerson,proto3,oneof"`
+}
+
 func (*Operation_Get) isOperation_Operation() {}
 
 func (*Operation_PutPerson) isOperation_Operation() {}
 
 func (*Operation_PatchPerson) isOperation_Operation() {}
 
+func (*Operation_PreviewPerson) isOperation_Operation() {}
+
 // Creates or replaces the record identified in the JSON. Storing an identical record has no effect, so a load can be
-// restarted.
+// restarted. A Patient that repeats the last one that was put has none either, even if the patient has been updated
+// since. A Patient is rejected if the NHS number belongs to another person.
 type PutPerson struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// A Patient, or {"resource": Patient, "pds": {...}} with previous and hidden values, or a
 	// Bundle that is the person's summary, or a DocumentReference that is a pointer.
 	Json []byte `protobuf:"bytes,1,opt,name=json,proto3" json:"json,omitempty"`
 	// If true, a Patient that states no merge keeps the stored one. Set it if the source cannot state merges.
-	KeepMerge     bool `protobuf:"varint,2,opt,name=keep_merge,json=keepMerge,proto3" json:"keep_merge,omitempty"`
+	KeepMerge bool `protobuf:"varint,2,opt,name=keep_merge,json=keepMerge,proto3" json:"keep_merge,omitempty"`
+	// If true, a Patient is stored even if it is a repeat, or describes another person. Set it to repair a wrong load.
+	Force         bool `protobuf:"varint,3,opt,name=force,proto3" json:"force,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -826,6 +909,58 @@ func (x *PutPerson) GetKeepMerge() bool {
 	return false
 }
 
+func (x *PutPerson) GetForce() bool {
+	if x != nil {
+		return x.Force
+	}
+	return false
+}
+
+// Reports the effect that a put would have on a patient, or its error. Other types of record are only parsed.
+type PreviewPerson struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Put           *PutPerson             `protobuf:"bytes,1,opt,name=put,proto3" json:"put,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PreviewPerson) Reset() {
+	*x = PreviewPerson{}
+	mi := &file_vertebra_v1_locator_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PreviewPerson) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PreviewPerson) ProtoMessage() {}
+
+func (x *PreviewPerson) ProtoReflect() protoreflect.Message {
+	mi := &file_vertebra_v1_locator_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PreviewPerson.ProtoReflect.Descriptor instead.
+func (*PreviewPerson) Descriptor() ([]byte, []int) {
+	return file_vertebra_v1_locator_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *PreviewPerson) GetPut() *PutPerson {
+	if x != nil {
+		return x.Put
+	}
+	return nil
+}
+
 // Changes a person, as PATCH does.
 type PatchPerson struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -842,7 +977,7 @@ type PatchPerson struct {
 
 func (x *PatchPerson) Reset() {
 	*x = PatchPerson{}
-	mi := &file_vertebra_v1_locator_proto_msgTypes[12]
+	mi := &file_vertebra_v1_locator_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -854,7 +989,7 @@ func (x *PatchPerson) String() string {
 func (*PatchPerson) ProtoMessage() {}
 
 func (x *PatchPerson) ProtoReflect() protoreflect.Message {
-	mi := &file_vertebra_v1_locator_proto_msgTypes[12]
+	mi := &file_vertebra_v1_locator_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -867,7 +1002,7 @@ func (x *PatchPerson) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PatchPerson.ProtoReflect.Descriptor instead.
 func (*PatchPerson) Descriptor() ([]byte, []int) {
-	return file_vertebra_v1_locator_proto_rawDescGZIP(), []int{12}
+	return file_vertebra_v1_locator_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *PatchPerson) GetNhsNumber() string {
@@ -912,7 +1047,7 @@ type StreamResponse struct {
 
 func (x *StreamResponse) Reset() {
 	*x = StreamResponse{}
-	mi := &file_vertebra_v1_locator_proto_msgTypes[13]
+	mi := &file_vertebra_v1_locator_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -924,7 +1059,7 @@ func (x *StreamResponse) String() string {
 func (*StreamResponse) ProtoMessage() {}
 
 func (x *StreamResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_vertebra_v1_locator_proto_msgTypes[13]
+	mi := &file_vertebra_v1_locator_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -937,7 +1072,7 @@ func (x *StreamResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StreamResponse.ProtoReflect.Descriptor instead.
 func (*StreamResponse) Descriptor() ([]byte, []int) {
-	return file_vertebra_v1_locator_proto_rawDescGZIP(), []int{13}
+	return file_vertebra_v1_locator_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *StreamResponse) GetId() uint64 {
@@ -975,7 +1110,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_vertebra_v1_locator_proto_msgTypes[14]
+	mi := &file_vertebra_v1_locator_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -987,7 +1122,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_vertebra_v1_locator_proto_msgTypes[14]
+	mi := &file_vertebra_v1_locator_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1000,7 +1135,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_vertebra_v1_locator_proto_rawDescGZIP(), []int{14}
+	return file_vertebra_v1_locator_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Result) GetResult() isResult_Result {
@@ -1053,7 +1188,7 @@ type LeadersRequest struct {
 
 func (x *LeadersRequest) Reset() {
 	*x = LeadersRequest{}
-	mi := &file_vertebra_v1_locator_proto_msgTypes[15]
+	mi := &file_vertebra_v1_locator_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1065,7 +1200,7 @@ func (x *LeadersRequest) String() string {
 func (*LeadersRequest) ProtoMessage() {}
 
 func (x *LeadersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_vertebra_v1_locator_proto_msgTypes[15]
+	mi := &file_vertebra_v1_locator_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1078,7 +1213,7 @@ func (x *LeadersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeadersRequest.ProtoReflect.Descriptor instead.
 func (*LeadersRequest) Descriptor() ([]byte, []int) {
-	return file_vertebra_v1_locator_proto_rawDescGZIP(), []int{15}
+	return file_vertebra_v1_locator_proto_rawDescGZIP(), []int{16}
 }
 
 type LeadersResponse struct {
@@ -1093,7 +1228,7 @@ type LeadersResponse struct {
 
 func (x *LeadersResponse) Reset() {
 	*x = LeadersResponse{}
-	mi := &file_vertebra_v1_locator_proto_msgTypes[16]
+	mi := &file_vertebra_v1_locator_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1105,7 +1240,7 @@ func (x *LeadersResponse) String() string {
 func (*LeadersResponse) ProtoMessage() {}
 
 func (x *LeadersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_vertebra_v1_locator_proto_msgTypes[16]
+	mi := &file_vertebra_v1_locator_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1118,7 +1253,7 @@ func (x *LeadersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeadersResponse.ProtoReflect.Descriptor instead.
 func (*LeadersResponse) Descriptor() ([]byte, []int) {
-	return file_vertebra_v1_locator_proto_rawDescGZIP(), []int{16}
+	return file_vertebra_v1_locator_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *LeadersResponse) GetLeaders() []*Leader {
@@ -1149,7 +1284,7 @@ type Leader struct {
 
 func (x *Leader) Reset() {
 	*x = Leader{}
-	mi := &file_vertebra_v1_locator_proto_msgTypes[17]
+	mi := &file_vertebra_v1_locator_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1161,7 +1296,7 @@ func (x *Leader) String() string {
 func (*Leader) ProtoMessage() {}
 
 func (x *Leader) ProtoReflect() protoreflect.Message {
-	mi := &file_vertebra_v1_locator_proto_msgTypes[17]
+	mi := &file_vertebra_v1_locator_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1174,7 +1309,7 @@ func (x *Leader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leader.ProtoReflect.Descriptor instead.
 func (*Leader) Descriptor() ([]byte, []int) {
-	return file_vertebra_v1_locator_proto_rawDescGZIP(), []int{17}
+	return file_vertebra_v1_locator_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Leader) GetFirstSlot() uint32 {
@@ -1215,7 +1350,7 @@ type Error struct {
 
 func (x *Error) Reset() {
 	*x = Error{}
-	mi := &file_vertebra_v1_locator_proto_msgTypes[18]
+	mi := &file_vertebra_v1_locator_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1227,7 +1362,7 @@ func (x *Error) String() string {
 func (*Error) ProtoMessage() {}
 
 func (x *Error) ProtoReflect() protoreflect.Message {
-	mi := &file_vertebra_v1_locator_proto_msgTypes[18]
+	mi := &file_vertebra_v1_locator_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1240,7 +1375,7 @@ func (x *Error) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Error.ProtoReflect.Descriptor instead.
 func (*Error) Descriptor() ([]byte, []int) {
-	return file_vertebra_v1_locator_proto_rawDescGZIP(), []int{18}
+	return file_vertebra_v1_locator_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Error) GetCode() int32 {
@@ -1298,11 +1433,12 @@ const file_vertebra_v1_locator_proto_rawDesc = "" +
 	"nhs_number\x18\x01 \x01(\tR\tnhsNumber\x12-\n" +
 	"\arecords\x18\x02 \x03(\v2\x13.vertebra.v1.RecordR\arecords\x121\n" +
 	"\bposition\x18\x03 \x01(\v2\x15.vertebra.v1.PositionR\bposition\x12+\n" +
-	"\x03age\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\x03age\"]\n" +
+	"\x03age\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\x03age\"\x8a\x01\n" +
 	"\x06Record\x12%\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x11.vertebra.v1.KindR\x04kind\x12\x12\n" +
 	"\x04json\x18\x02 \x01(\fR\x04json\x12\x18\n" +
-	"\aversion\x18\x03 \x01(\x04R\aversion\"\x8f\x01\n" +
+	"\aversion\x18\x03 \x01(\x04R\aversion\x12+\n" +
+	"\x06effect\x18\x04 \x01(\x0e2\x13.vertebra.v1.EffectR\x06effect\"\x8f\x01\n" +
 	"\fWriteRequest\x127\n" +
 	"\n" +
 	"put_person\x18\x01 \x01(\v2\x16.vertebra.v1.PutPersonH\x00R\tputPerson\x12=\n" +
@@ -1315,17 +1451,21 @@ const file_vertebra_v1_locator_proto_rawDesc = "" +
 	"\tfreshness\x18\x02 \x01(\v2\x16.vertebra.v1.FreshnessR\tfreshness\x126\n" +
 	"\n" +
 	"operations\x18\x03 \x03(\v2\x16.vertebra.v1.OperationR\n" +
-	"operations\"\xbc\x01\n" +
+	"operations\"\x81\x02\n" +
 	"\tOperation\x12*\n" +
 	"\x03get\x18\x01 \x01(\v2\x16.vertebra.v1.SelectionH\x00R\x03get\x127\n" +
 	"\n" +
 	"put_person\x18\x02 \x01(\v2\x16.vertebra.v1.PutPersonH\x00R\tputPerson\x12=\n" +
-	"\fpatch_person\x18\x03 \x01(\v2\x18.vertebra.v1.PatchPersonH\x00R\vpatchPersonB\v\n" +
-	"\toperation\">\n" +
+	"\fpatch_person\x18\x03 \x01(\v2\x18.vertebra.v1.PatchPersonH\x00R\vpatchPerson\x12C\n" +
+	"\x0epreview_person\x18\x04 \x01(\v2\x1a.vertebra.v1.PreviewPersonH\x00R\rpreviewPersonB\v\n" +
+	"\toperation\"T\n" +
 	"\tPutPerson\x12\x12\n" +
 	"\x04json\x18\x01 \x01(\fR\x04json\x12\x1d\n" +
 	"\n" +
-	"keep_merge\x18\x02 \x01(\bR\tkeepMerge\"y\n" +
+	"keep_merge\x18\x02 \x01(\bR\tkeepMerge\x12\x14\n" +
+	"\x05force\x18\x03 \x01(\bR\x05force\"9\n" +
+	"\rPreviewPerson\x12(\n" +
+	"\x03put\x18\x01 \x01(\v2\x16.vertebra.v1.PutPersonR\x03put\"y\n" +
 	"\vPatchPerson\x12\x1d\n" +
 	"\n" +
 	"nhs_number\x18\x01 \x01(\tR\tnhsNumber\x12\x18\n" +
@@ -1364,7 +1504,12 @@ const file_vertebra_v1_locator_proto_rawDesc = "" +
 	"\rKIND_COVERAGE\x10\x03\x12\x11\n" +
 	"\rKIND_POINTERS\x10\x04\x12\x10\n" +
 	"\fKIND_SUMMARY\x10\x05\x12\x16\n" +
-	"\x12KIND_IMMUNISATIONS\x10\x062\xd6\x02\n" +
+	"\x12KIND_IMMUNISATIONS\x10\x06*^\n" +
+	"\x06Effect\x12\x16\n" +
+	"\x12EFFECT_UNSPECIFIED\x10\x00\x12\x12\n" +
+	"\x0eEFFECT_CREATED\x10\x01\x12\x12\n" +
+	"\x0eEFFECT_CHANGED\x10\x02\x12\x14\n" +
+	"\x10EFFECT_UNCHANGED\x10\x032\xd6\x02\n" +
 	"\aLocator\x128\n" +
 	"\x03Get\x12\x17.vertebra.v1.GetRequest\x1a\x18.vertebra.v1.GetResponse\x12D\n" +
 	"\aGetMany\x12\x1b.vertebra.v1.GetManyRequest\x1a\x1c.vertebra.v1.GetManyResponse\x12>\n" +
@@ -1384,74 +1529,79 @@ func file_vertebra_v1_locator_proto_rawDescGZIP() []byte {
 	return file_vertebra_v1_locator_proto_rawDescData
 }
 
-var file_vertebra_v1_locator_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_vertebra_v1_locator_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
+var file_vertebra_v1_locator_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_vertebra_v1_locator_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
 var file_vertebra_v1_locator_proto_goTypes = []any{
 	(Kind)(0),                   // 0: vertebra.v1.Kind
-	(*Selection)(nil),           // 1: vertebra.v1.Selection
-	(*GetRequest)(nil),          // 2: vertebra.v1.GetRequest
-	(*GetResponse)(nil),         // 3: vertebra.v1.GetResponse
-	(*GetManyRequest)(nil),      // 4: vertebra.v1.GetManyRequest
-	(*GetManyResponse)(nil),     // 5: vertebra.v1.GetManyResponse
-	(*Held)(nil),                // 6: vertebra.v1.Held
-	(*Record)(nil),              // 7: vertebra.v1.Record
-	(*WriteRequest)(nil),        // 8: vertebra.v1.WriteRequest
-	(*WriteResponse)(nil),       // 9: vertebra.v1.WriteResponse
-	(*StreamRequest)(nil),       // 10: vertebra.v1.StreamRequest
-	(*Operation)(nil),           // 11: vertebra.v1.Operation
-	(*PutPerson)(nil),           // 12: vertebra.v1.PutPerson
-	(*PatchPerson)(nil),         // 13: vertebra.v1.PatchPerson
-	(*StreamResponse)(nil),      // 14: vertebra.v1.StreamResponse
-	(*Result)(nil),              // 15: vertebra.v1.Result
-	(*LeadersRequest)(nil),      // 16: vertebra.v1.LeadersRequest
-	(*LeadersResponse)(nil),     // 17: vertebra.v1.LeadersResponse
-	(*Leader)(nil),              // 18: vertebra.v1.Leader
-	(*Error)(nil),               // 19: vertebra.v1.Error
-	(*Freshness)(nil),           // 20: vertebra.v1.Freshness
-	(*Position)(nil),            // 21: vertebra.v1.Position
-	(*durationpb.Duration)(nil), // 22: google.protobuf.Duration
+	(Effect)(0),                 // 1: vertebra.v1.Effect
+	(*Selection)(nil),           // 2: vertebra.v1.Selection
+	(*GetRequest)(nil),          // 3: vertebra.v1.GetRequest
+	(*GetResponse)(nil),         // 4: vertebra.v1.GetResponse
+	(*GetManyRequest)(nil),      // 5: vertebra.v1.GetManyRequest
+	(*GetManyResponse)(nil),     // 6: vertebra.v1.GetManyResponse
+	(*Held)(nil),                // 7: vertebra.v1.Held
+	(*Record)(nil),              // 8: vertebra.v1.Record
+	(*WriteRequest)(nil),        // 9: vertebra.v1.WriteRequest
+	(*WriteResponse)(nil),       // 10: vertebra.v1.WriteResponse
+	(*StreamRequest)(nil),       // 11: vertebra.v1.StreamRequest
+	(*Operation)(nil),           // 12: vertebra.v1.Operation
+	(*PutPerson)(nil),           // 13: vertebra.v1.PutPerson
+	(*PreviewPerson)(nil),       // 14: vertebra.v1.PreviewPerson
+	(*PatchPerson)(nil),         // 15: vertebra.v1.PatchPerson
+	(*StreamResponse)(nil),      // 16: vertebra.v1.StreamResponse
+	(*Result)(nil),              // 17: vertebra.v1.Result
+	(*LeadersRequest)(nil),      // 18: vertebra.v1.LeadersRequest
+	(*LeadersResponse)(nil),     // 19: vertebra.v1.LeadersResponse
+	(*Leader)(nil),              // 20: vertebra.v1.Leader
+	(*Error)(nil),               // 21: vertebra.v1.Error
+	(*Freshness)(nil),           // 22: vertebra.v1.Freshness
+	(*Position)(nil),            // 23: vertebra.v1.Position
+	(*durationpb.Duration)(nil), // 24: google.protobuf.Duration
 }
 var file_vertebra_v1_locator_proto_depIdxs = []int32{
 	0,  // 0: vertebra.v1.Selection.kinds:type_name -> vertebra.v1.Kind
-	1,  // 1: vertebra.v1.GetRequest.selection:type_name -> vertebra.v1.Selection
-	20, // 2: vertebra.v1.GetRequest.freshness:type_name -> vertebra.v1.Freshness
-	6,  // 3: vertebra.v1.GetResponse.held:type_name -> vertebra.v1.Held
-	1,  // 4: vertebra.v1.GetManyRequest.selections:type_name -> vertebra.v1.Selection
-	20, // 5: vertebra.v1.GetManyRequest.freshness:type_name -> vertebra.v1.Freshness
-	15, // 6: vertebra.v1.GetManyResponse.results:type_name -> vertebra.v1.Result
-	7,  // 7: vertebra.v1.Held.records:type_name -> vertebra.v1.Record
-	21, // 8: vertebra.v1.Held.position:type_name -> vertebra.v1.Position
-	22, // 9: vertebra.v1.Held.age:type_name -> google.protobuf.Duration
+	2,  // 1: vertebra.v1.GetRequest.selection:type_name -> vertebra.v1.Selection
+	22, // 2: vertebra.v1.GetRequest.freshness:type_name -> vertebra.v1.Freshness
+	7,  // 3: vertebra.v1.GetResponse.held:type_name -> vertebra.v1.Held
+	2,  // 4: vertebra.v1.GetManyRequest.selections:type_name -> vertebra.v1.Selection
+	22, // 5: vertebra.v1.GetManyRequest.freshness:type_name -> vertebra.v1.Freshness
+	17, // 6: vertebra.v1.GetManyResponse.results:type_name -> vertebra.v1.Result
+	8,  // 7: vertebra.v1.Held.records:type_name -> vertebra.v1.Record
+	23, // 8: vertebra.v1.Held.position:type_name -> vertebra.v1.Position
+	24, // 9: vertebra.v1.Held.age:type_name -> google.protobuf.Duration
 	0,  // 10: vertebra.v1.Record.kind:type_name -> vertebra.v1.Kind
-	12, // 11: vertebra.v1.WriteRequest.put_person:type_name -> vertebra.v1.PutPerson
-	13, // 12: vertebra.v1.WriteRequest.patch_person:type_name -> vertebra.v1.PatchPerson
-	6,  // 13: vertebra.v1.WriteResponse.held:type_name -> vertebra.v1.Held
-	20, // 14: vertebra.v1.StreamRequest.freshness:type_name -> vertebra.v1.Freshness
-	11, // 15: vertebra.v1.StreamRequest.operations:type_name -> vertebra.v1.Operation
-	1,  // 16: vertebra.v1.Operation.get:type_name -> vertebra.v1.Selection
-	12, // 17: vertebra.v1.Operation.put_person:type_name -> vertebra.v1.PutPerson
-	13, // 18: vertebra.v1.Operation.patch_person:type_name -> vertebra.v1.PatchPerson
-	15, // 19: vertebra.v1.StreamResponse.results:type_name -> vertebra.v1.Result
-	21, // 20: vertebra.v1.StreamResponse.position:type_name -> vertebra.v1.Position
-	6,  // 21: vertebra.v1.Result.held:type_name -> vertebra.v1.Held
-	19, // 22: vertebra.v1.Result.error:type_name -> vertebra.v1.Error
-	18, // 23: vertebra.v1.LeadersResponse.leaders:type_name -> vertebra.v1.Leader
-	22, // 24: vertebra.v1.Error.retry_after:type_name -> google.protobuf.Duration
-	2,  // 25: vertebra.v1.Locator.Get:input_type -> vertebra.v1.GetRequest
-	4,  // 26: vertebra.v1.Locator.GetMany:input_type -> vertebra.v1.GetManyRequest
-	8,  // 27: vertebra.v1.Locator.Write:input_type -> vertebra.v1.WriteRequest
-	10, // 28: vertebra.v1.Locator.Stream:input_type -> vertebra.v1.StreamRequest
-	16, // 29: vertebra.v1.Locator.Leaders:input_type -> vertebra.v1.LeadersRequest
-	3,  // 30: vertebra.v1.Locator.Get:output_type -> vertebra.v1.GetResponse
-	5,  // 31: vertebra.v1.Locator.GetMany:output_type -> vertebra.v1.GetManyResponse
-	9,  // 32: vertebra.v1.Locator.Write:output_type -> vertebra.v1.WriteResponse
-	14, // 33: vertebra.v1.Locator.Stream:output_type -> vertebra.v1.StreamResponse
-	17, // 34: vertebra.v1.Locator.Leaders:output_type -> vertebra.v1.LeadersResponse
-	30, // [30:35] is the sub-list for method output_type
-	25, // [25:30] is the sub-list for method input_type
-	25, // [25:25] is the sub-list for extension type_name
-	25, // [25:25] is the sub-list for extension extendee
-	0,  // [0:25] is the sub-list for field type_name
+	1,  // 11: vertebra.v1.Record.effect:type_name -> vertebra.v1.Effect
+	13, // 12: vertebra.v1.WriteRequest.put_person:type_name -> vertebra.v1.PutPerson
+	15, // 13: vertebra.v1.WriteRequest.patch_person:type_name -> vertebra.v1.PatchPerson
+	7,  // 14: vertebra.v1.WriteResponse.held:type_name -> vertebra.v1.Held
+	22, // 15: vertebra.v1.StreamRequest.freshness:type_name -> vertebra.v1.Freshness
+	12, // 16: vertebra.v1.StreamRequest.operations:type_name -> vertebra.v1.Operation
+	2,  // 17: vertebra.v1.Operation.get:type_name -> vertebra.v1.Selection
+	13, // 18: vertebra.v1.Operation.put_person:type_name -> vertebra.v1.PutPerson
+	15, // 19: vertebra.v1.Operation.patch_person:type_name -> vertebra.v1.PatchPerson
+	14, // 20: vertebra.v1.Operation.preview_person:type_name -> vertebra.v1.PreviewPerson
+	13, // 21: vertebra.v1.PreviewPerson.put:type_name -> vertebra.v1.PutPerson
+	17, // 22: vertebra.v1.StreamResponse.results:type_name -> vertebra.v1.Result
+	23, // 23: vertebra.v1.StreamResponse.position:type_name -> vertebra.v1.Position
+	7,  // 24: vertebra.v1.Result.held:type_name -> vertebra.v1.Held
+	21, // 25: vertebra.v1.Result.error:type_name -> vertebra.v1.Error
+	20, // 26: vertebra.v1.LeadersResponse.leaders:type_name -> vertebra.v1.Leader
+	24, // 27: vertebra.v1.Error.retry_after:type_name -> google.protobuf.Duration
+	3,  // 28: vertebra.v1.Locator.Get:input_type -> vertebra.v1.GetRequest
+	5,  // 29: vertebra.v1.Locator.GetMany:input_type -> vertebra.v1.GetManyRequest
+	9,  // 30: vertebra.v1.Locator.Write:input_type -> vertebra.v1.WriteRequest
+	11, // 31: vertebra.v1.Locator.Stream:input_type -> vertebra.v1.StreamRequest
+	18, // 32: vertebra.v1.Locator.Leaders:input_type -> vertebra.v1.LeadersRequest
+	4,  // 33: vertebra.v1.Locator.Get:output_type -> vertebra.v1.GetResponse
+	6,  // 34: vertebra.v1.Locator.GetMany:output_type -> vertebra.v1.GetManyResponse
+	10, // 35: vertebra.v1.Locator.Write:output_type -> vertebra.v1.WriteResponse
+	16, // 36: vertebra.v1.Locator.Stream:output_type -> vertebra.v1.StreamResponse
+	19, // 37: vertebra.v1.Locator.Leaders:output_type -> vertebra.v1.LeadersResponse
+	33, // [33:38] is the sub-list for method output_type
+	28, // [28:33] is the sub-list for method input_type
+	28, // [28:28] is the sub-list for extension type_name
+	28, // [28:28] is the sub-list for extension extendee
+	0,  // [0:28] is the sub-list for field type_name
 }
 
 func init() { file_vertebra_v1_locator_proto_init() }
@@ -1468,8 +1618,9 @@ func file_vertebra_v1_locator_proto_init() {
 		(*Operation_Get)(nil),
 		(*Operation_PutPerson)(nil),
 		(*Operation_PatchPerson)(nil),
+		(*Operation_PreviewPerson)(nil),
 	}
-	file_vertebra_v1_locator_proto_msgTypes[14].OneofWrappers = []any{
+	file_vertebra_v1_locator_proto_msgTypes[15].OneofWrappers = []any{
 		(*Result_Held)(nil),
 		(*Result_Error)(nil),
 	}
@@ -1478,8 +1629,8 @@ func file_vertebra_v1_locator_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_vertebra_v1_locator_proto_rawDesc), len(file_vertebra_v1_locator_proto_rawDesc)),
-			NumEnums:      1,
-			NumMessages:   19,
+			NumEnums:      2,
+			NumMessages:   20,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
