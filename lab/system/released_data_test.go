@@ -112,6 +112,7 @@ var correctedValues = regexp.MustCompile(strings.Join([]string{
 	`format-2.zip //booking-and-referral/FHIR/R4/MessageDefinition\S+ body\S+useContext`,
 	// Cursors are sealed.
 	`format-3.zip //recall/\S+ body.next$`,
+	`format-3.zip //recall/\S+&after=p\w+ `,
 	// Patients see the pharmacy's status update.
 	`format-3.zip //prescriptions-for-patients\S+ body\S+resource.(status$|extension.0.extension)`,
 	// A summary of 2020 had displaced one of 2025, which the backfill late-summaries makes current again.
