@@ -181,9 +181,7 @@ func TestBatchTrace(t *testing.T) {
 		reply, _ := s.traceReply()
 		inOrder(t, reply, 2)
 	})
-	run("a faulty file is answered with a header, and a message without a local id not at all", func(t *testing.T) {
-		s.sendTrace(traceFile("a"), "mex-LocalID", "")
-		s.sendTrace(traceFile("a"), "mex-WorkflowID", "OTHER")
+	run("a faulty file is answered with a header", func(t *testing.T) {
 		s.sendTrace(traceFile("a", "b", "a"))
 		if got, _ := s.traceReply(); got != "MPTREQ_20261104093000,SPINE_MPT_RESPONSE,0,08\n" {
 			t.Error(got)
@@ -261,7 +259,9 @@ func TestAReplyInChunks(t *testing.T) {
 			whole = append(whole, is)
 			return err
 		}
-		exchange := messages.NewServer(s.env(), messages.Config{Inbox: func(string) (service.Inbox, bool) { return service.Inbox{Receive: receive}, true }})
+		exchange := messages.NewServer(s.env(), messages.Config{Inbox: func(string) (service.Inbox, bool) {
+			return service.Inbox{Workflows: []string{"SPINE_MPTPHASE4_TRACE", "SPINE_PDS_MESH_V1"}, Receive: receive}, true
+		}})
 		view, err := s.View(t.Context(), mailboxes.Subject("X26HC037"), cluster.Freshness{})
 		if err != nil {
 			t.Fatal(err)

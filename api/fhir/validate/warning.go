@@ -12,6 +12,10 @@ import (
 // in RFC 8941, with the first field that broke each rule.
 const WarningHeader = "Vertebra-Validation-Warning"
 
+// NotStored returns the member of [WarningHeader] for a request that succeeds although its record is not stored. The
+// reason is a few words of ASCII.
+func NotStored(reason string) string { return `not-stored="` + reason + `"` }
+
 // Add appends a fault, unless the list has it already or has [MaxFaults] of its rule. Limiting each rule by itself
 // keeps many faults of one rule from hiding another.
 func (faults *Faults) Add(fault Fault) {

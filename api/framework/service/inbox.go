@@ -15,6 +15,10 @@ import (
 type Inbox struct {
 	// Mailbox is the ID of the mailbox.
 	Mailbox string
+	// Workflows lists those that the service accepts. If NeedsReferences is set, a message must also have a subject and a
+	// local ID. The upload of any other message is rejected.
+	Workflows       []string
+	NeedsReferences bool
 	// Receive is called at least once for each message. If it succeeds, the message is acknowledged; otherwise it is
 	// delivered again later.
 	Receive func(context.Context, InboundMessage) error

@@ -22,6 +22,9 @@ type Notice struct {
 	Authority, Organisation string
 	// FirstMailbox addresses only the Organisation's mailbox with the lowest ID.
 	FirstMailbox bool
+	// Optional means that the recipient also learns of the event in another way. Any other notice becomes a dead letter if
+	// its recipient has no mailbox.
+	Optional bool
 	// WithholdIfRestricted drops the notice if the event's patient is restricted when it is delivered.
 	WithholdIfRestricted bool
 	// RedactParts applies the patient's current redaction to the FHIR resource in Parts when it is delivered.

@@ -7,8 +7,9 @@ import (
 	"vertebra/storage/record"
 )
 
-// PublishHook is the type of Hooks.OnPublish.
-type PublishHook func(context.Context, Call, PublishedMessage) error
+// PublishHook is the type of Hooks.OnPublish. The warning, if any, is for validate.Warn. A hook that does not store a
+// message of its kind must say so there.
+type PublishHook func(context.Context, Call, PublishedMessage) (warning string, err error)
 
 // PublishedMessage is a message of the events service.
 type PublishedMessage struct {

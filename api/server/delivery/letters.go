@@ -94,7 +94,7 @@ func noticeMessage(n events.Notice) (service.Message, error) {
 	terms, err := json.Marshal(events.Notice{
 		OrderingGroup: n.OrderingGroup, Form: n.Form, Redact: n.Redact, Parts: n.Parts, Letter: n.Letter,
 		RecheckPatients: n.RecheckPatients, Subscribers: n.Subscribers, Recipient: n.Recipient,
-		Organisation: n.Organisation, FirstMailbox: n.FirstMailbox,
+		Authority: n.Authority, Organisation: n.Organisation, FirstMailbox: n.FirstMailbox,
 	})
 	return service.Message{
 		ID: n.ID, Mailbox: n.Mailbox, Workflow: n.Workflow, Partner: n.Partner, ContentType: n.ContentType,

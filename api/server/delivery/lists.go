@@ -136,6 +136,9 @@ func (d *Deliverer) stateOf(ctx context.Context, s events.Subscription) (state s
 	if s.End != 0 && s.End <= d.Cluster.Now().UnixMicro() {
 		return "expired", nil
 	}
+	if s.IsForQueue() {
+		return "unsupported", nil
+	}
 	withheld, err := d.WithholdsSubscription(ctx, s)
 	if err != nil {
 		return "", err

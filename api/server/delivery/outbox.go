@@ -236,7 +236,8 @@ func peopleOf(subject record.Subject, about []string) (people []string) {
 	return people
 }
 
-// addressed returns a copy of a service's notice for each recipient mailbox.
+// addressed returns a copy of a service's notice for each recipient mailbox. If there is none, it returns the notice
+// that becomes a dead letter, unless the notice is optional.
 func (o *Outbox) addressed(n service.Notice, about record.Subject, at time.Time) (all []events.Notice) {
 	notice := events.Notice{ID: n.ID, Workflow: n.Workflow, ContentType: n.ContentType, LocalID: n.LocalID, Subject: n.Subject, Body: n.Body}
 	if n.Parts.Table != 0 {
@@ -249,15 +250,16 @@ func (o *Outbox) addressed(n service.Notice, about record.Subject, at time.Time)
 	if n.WithholdIfRestricted {
 		notice.RecheckPatients, notice.NeedsRecheck = []string{string(about)}, true
 	}
-	to := []string{cmp.Or(n.Mailbox, o.systems.Mailbox(n.Authority))}
-	if n.Organisation != "" {
-		notice.Organisation, notice.FirstMailbox = n.Organisation, n.FirstMailbox
+	notice.Authority, notice.Organisation, notice.FirstMailbox = n.Authority, n.Organisation, n.FirstMailbox
+	to := []string{n.Mailbox}
+	if n.Mailbox == "" {
 		to = o.recipients(notice, at)
 	}
+	if len(to) == 0 && !n.Optional && n.Authority+n.Organisation != "" {
+		to = []string{missingMailbox(notice)}
+	}
 	for _, notice.Mailbox = range to {
-		if notice.Mailbox != "" {
-			all = append(all, notice)
-		}
+		all = append(all, notice)
 	}
 	return all
 }
@@ -407,6 +409,8 @@ func (o *Outbox) refusal(d cluster.Delivery, n events.Notice) (string, error) {
 	}
 	to, found := o.mailboxes.find(n.Mailbox)
 	switch {
+	case n.Mailbox == missingMailbox(n):
+		return missingMailboxReason(n), nil
 	case !found:
 		return "", fmt.Errorf("%w: no such mailbox", cluster.ErrNoneDeliverable)
 	case to.Strict && !to.Accepts(n.Workflow):

@@ -25,7 +25,7 @@ type SubscriptionSummary struct {
 	Endpoint string    `json:"endpoint"`
 	Criteria string    `json:"criteria"`
 	Created  time.Time `json:"created"`
-	// State is set in the list of subscriptions: active, expired, owner-unknown or withheld.
+	// State is set in the list of subscriptions: active, expired, owner-unknown, unsupported or withheld.
 	State string `json:"state,omitempty"`
 }
 

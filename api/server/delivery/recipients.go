@@ -8,10 +8,34 @@ import (
 	"vertebra/cluster"
 )
 
-// recipients returns the mailboxes that receive a notice for an organisation at a time: its own or, if it has closed,
-// its successor's. Without a single open successor that receives the workflow, the notice stays with the closed
-// organisation, so that it is not lost.
+// missingMailbox returns the target that holds the dead letters of an authority or an organisation without a mailbox.
+// No mailbox can have such an ID.
+func missingMailbox(n events.Notice) string {
+	if n.Authority != "" {
+		return "council:" + n.Authority
+	}
+	return "organisation:" + n.Organisation
+}
+
+// missingMailboxReason returns the reason for such a dead letter.
+func missingMailboxReason(n events.Notice) string {
+	if n.Authority != "" {
+		return "the local authority " + n.Authority + " has no mailbox for " + n.Workflow +
+			": set one with vertebra events system --council, and resend"
+	}
+	return "the organisation " + n.Organisation + " has no mailbox that receives " + n.Workflow + ": add one, and resend"
+}
+
+// recipients returns the mailboxes that receive a notice for an authority or an organisation at a time. Those of an
+// organisation are its own or, if it has closed, its successor's. Without a single open successor that receives the
+// workflow, the notice stays with the closed organisation, so that it is not lost.
 func (o *Outbox) recipients(n events.Notice, at time.Time) []string {
+	if n.Organisation == "" {
+		if mailbox := o.systems.Mailbox(n.Authority); mailbox != "" {
+			return []string{mailbox}
+		}
+		return nil
+	}
 	recipient := o.book.Closures.Recipient(n.Organisation, at)
 	var to []string
 	if recipient == "" {
@@ -29,8 +53,8 @@ func (o *Outbox) recipients(n events.Notice, at time.Time) []string {
 	return to
 }
 
-// readdress implements cluster.Outbox.Readdress. A notice for an organisation goes where a new one would go, unless no
-// mailbox receives it. Any other notice, such as a subscription's, belongs to its mailbox.
+// readdress implements cluster.Outbox.Readdress. A notice for an authority or an organisation goes where a new one would
+// go, unless no mailbox receives it. Any other notice, such as a subscription's, belongs to its mailbox.
 func (o *Outbox) readdress(d cluster.Delivery, now time.Time) (cluster.Delivery, error) {
 	n, err := noticeOf(d)
 	if err != nil {
@@ -40,7 +64,7 @@ func (o *Outbox) readdress(d cluster.Delivery, now time.Time) (cluster.Delivery,
 		owner, _ := o.mailboxes.find(n.Mailbox)
 		n.Organisation, n.FirstMailbox = owner.Organisation, n.Workflow != "EPS_CANCEL_RESPONSE"
 	}
-	if n.Organisation == "" {
+	if n.Organisation == "" && n.Authority == "" {
 		return d, nil
 	}
 	to := o.recipients(n, now)

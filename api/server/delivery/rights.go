@@ -24,7 +24,7 @@ const (
 	patientErased     reason = "patient-erased"
 	subscriberRemoved reason = "subscriber-removed"
 	webhookEnded      reason = "webhook-ended"
-	// noEndpoint means that an organisation has no mailbox for the workflow, or that the endpoint is an SQS queue.
+	// noEndpoint means that an organisation has no mailbox for an optional notice, or that the endpoint is an SQS queue.
 	noEndpoint reason = "no-endpoint"
 )
 

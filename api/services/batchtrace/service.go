@@ -53,7 +53,9 @@ func (c Config) New(env *service.Env) service.Module {
 		Name: "vertebra_batchtrace_rows_total", Help: "Batch trace rows processed by this node.",
 	})
 	return service.Module{Name: "batchtrace", Records: recordTypes(), Hooks: service.Hooks{
-		Inbox:   service.Inbox{Mailbox: mailbox, Receive: s.receive},
+		Inbox: service.Inbox{
+			Mailbox: mailbox, Workflows: []string{originalWorkflow, currentWorkflow}, NeedsReferences: true, Receive: s.receive,
+		},
 		Timers:  map[record.Table]service.Timer{record.Traces: expire},
 		Metrics: []prometheus.Collector{s.rows},
 	}}
@@ -65,11 +67,8 @@ type server struct {
 	rows    prometheus.Counter
 }
 
-// receive works on a file for one time slice. It ignores a message with another workflow, no subject or no local ID.
+// receive works on a file for one time slice.
 func (s *server) receive(ctx context.Context, l service.InboundMessage) error {
-	if l.Workflow != originalWorkflow && l.Workflow != currentWorkflow || l.Subject == "" || l.LocalID == "" {
-		return nil
-	}
 	err := s.turn(ctx, l)
 	if errors.Is(err, job.ErrSuperseded) {
 		l.RedeliverAfter(time.Second / 4)

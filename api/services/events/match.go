@@ -36,8 +36,9 @@ type Notice struct {
 	Mailbox  string `json:"mailbox,omitempty"`
 	Workflow string `json:"workflow,omitempty"`
 	Partner  string `json:"partner,omitempty"`
-	// If set, Organisation and FirstMailbox are as in the service.Notice that Mailbox was chosen for. A resend chooses
-	// again.
+	// If set, Authority, Organisation and FirstMailbox are as in the service.Notice that Mailbox was chosen for. A resend
+	// chooses again.
+	Authority    string `json:"authority,omitempty"`
 	Organisation string `json:"organisation,omitempty"`
 	FirstMailbox bool   `json:"first,omitempty"`
 	// LocalID and Subject set the message headers of the same names.

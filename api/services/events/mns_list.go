@@ -26,7 +26,8 @@ func ParsePageToken(values []string) (string, error) {
 
 // List handles GET /subscriptions, returning the application's subscriptions after the ID from. base is the service's
 // path, and withheld reports that the application has lost the right to signals.
-func List(r record.Reader, application, from, base string, withheld bool) (fhir.Response, error) {
+// Those for which isSilent is true have the status error.
+func List(r record.Reader, application, from, base string, isSilent func(Subscription) bool) (fhir.Response, error) {
 	page, more, err := ownedBy(r, Signals, application, from)
 	if err != nil {
 		return fhir.Response{}, err
@@ -38,7 +39,7 @@ func List(r record.Reader, application, from, base string, withheld bool) (fhir.
 		bundle.Links = append(bundle.Links, fhir.Link{Relation: "next", URL: path + continued(page[len(page)-1].ID)})
 	}
 	for _, s := range page {
-		resource, err := s.shown(withheld)
+		resource, err := s.shown(isSilent(s))
 		if err != nil {
 			return fhir.Response{}, err
 		}

@@ -134,6 +134,19 @@ func queueKey(endpoint, eventType string) (record.Key, bool) {
 		strings.HasPrefix(endpoint, "arn:")
 }
 
+// CheckEndpoint returns an error if nothing can be sent to the subscription's endpoint.
+func (q SignalRequest) CheckEndpoint() error {
+	if _, isQueue := q.queueKey(); !isQueue {
+		return nil
+	}
+	err := NewSignalError(400, "SQS endpoints are not supported")
+	err.Detail = "nothing is sent to an SQS queue: use a mesh:// endpoint, or ask an operator for a webhook"
+	return err
+}
+
+// IsForQueue reports whether a subscription's endpoint is an SQS queue, to which nothing is sent.
+func (s Subscription) IsForQueue() bool { return strings.HasPrefix(s.Endpoint, "arn:") }
+
 // takeQueue reserves the queue for a subscription, or returns a 409 error.
 func (q SignalRequest) takeQueue(tx *txn.Tx, id string) error {
 	key, ok := q.queueKey()
@@ -330,12 +343,13 @@ func CheckSignalsID(id string) error {
 }
 
 // ReadSignals handles GET /subscriptions/{id}. withheld reports that the caller has lost the right to signals.
-func ReadSignals(r record.Reader, id string, caller access.Caller, withheld bool) (fhir.Response, error) {
+// It has the status error if isSilent is true for it.
+func ReadSignals(r record.Reader, id string, caller access.Caller, isSilent func(Subscription) bool) (fhir.Response, error) {
 	h, err := ownedSignals(r, id, caller)
 	if err != nil {
 		return fhir.Response{}, err
 	}
-	body, err := h.shown(withheld)
+	body, err := h.shown(isSilent(h.Subscription))
 	return fhir.Response{Status: 200, Body: body}, err
 }
 

@@ -22,10 +22,10 @@ var errForwardOnly = errors.New("immunisations: the message is only forwarded")
 
 // onPublish creates, replaces or deletes the record that a vaccinations-1 message identifies. A dose that was not given
 // or was entered in error is deleted, however incomplete its message. Any other message that is incomplete, and any
-// that is outdated or whose publisher may not change the record, is only forwarded.
-func (s *server) onPublish(ctx context.Context, c service.Call, message service.PublishedMessage) error {
+// that is outdated or whose publisher may not change the record, is only forwarded, with a warning.
+func (s *server) onPublish(ctx context.Context, c service.Call, message service.PublishedMessage) (warning string, err error) {
 	if message.Event != "vaccinations-1" {
-		return nil
+		return "", nil
 	}
 	bundle := message.Bundle.Clone()
 	fhirvalidate.DropEmptyStrings(bundle) // they are allowed in a message, but not in a record
@@ -34,13 +34,13 @@ func (s *server) onPublish(ctx context.Context, c service.Call, message service.
 	status := resource.Get("status").Str()
 	withdraws := message.Withdraws || status == "not-done" || status == "entered-in-error"
 	if !withdraws { // subscribers would misfile the dose too, so the message is not forwarded either
-		if _, err := s.checkOwner(ctx, draft{resource: resource, person: message.Person}); err != nil {
-			return err
+		if warning, err = s.checkOwner(ctx, draft{resource: resource, person: message.Person}); err != nil {
+			return "", err
 		}
 	}
 	lineage, err := sender.LineageOf(ctx, s.env.Store.Within(directory.MaxAge), c.Caller(), s.env.Now())
 	if err != nil {
-		return err
+		return "", err
 	}
 	replaces := func(old vaccination) error {
 		if !old.current() && withdraws || !old.mayBeChangedBy(c.Caller().Application, lineage) {
@@ -57,16 +57,28 @@ func (s *server) onPublish(ctx context.Context, c service.Call, message service.
 	case err != nil:
 	case withdraws:
 		err = ch.withdraw(ctx, identifierOf(resource), sent.Time, replaces)
-	case len(resource.JSON()) <= maxBytes:
+	case len(resource.JSON()) > maxBytes:
+		return fhirvalidate.NotStored("the vaccination is too large"), nil
+	default:
 		var d draft
-		if d, err = s.validated(ctx, resource); err == nil && d.person == message.Person {
+		d, err = s.validated(ctx, resource)
+		if isRejection(err) || err == nil && d.person != message.Person {
+			return fhirvalidate.NotStored("the vaccination is incomplete or invalid"), nil
+		}
+		if err == nil {
 			err = ch.putPublished(ctx, d, sent.Time, replaces)
 		}
 	}
-	if issue := new(fhir.Issue); errors.Is(err, errForwardOnly) || errors.Is(err, people.ErrCircle) || errors.As(err, &issue) && issue.Status < 500 {
-		return nil
+	if errors.Is(err, errForwardOnly) || errors.Is(err, people.ErrCircle) || isRejection(err) {
+		return fhirvalidate.NotStored("the message is outdated, or may not change this record"), nil
 	}
-	return err
+	return warning, err
+}
+
+// isRejection reports whether an error is the fault of the request.
+func isRejection(err error) bool {
+	issue, ok := errors.AsType[*fhir.Issue](err)
+	return ok && issue.Status < 500
 }
 
 // mayBeChangedBy reports whether a publisher's messages may change the record. It must be the application that wrote

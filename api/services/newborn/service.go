@@ -10,6 +10,7 @@ import (
 	"github.com/google/uuid"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/validate"
 	"vertebra/api/framework/alias"
 	"vertebra/api/framework/directory"
 	"vertebra/api/framework/people"
@@ -87,37 +88,50 @@ type server struct {
 }
 
 // onPublish stores, replaces or withdraws the screening that a message identifies. Any other message is only forwarded.
-func (s server) onPublish(ctx context.Context, c service.Call, published service.PublishedMessage) error {
+func (s server) onPublish(ctx context.Context, c service.Call, published service.PublishedMessage) (string, error) {
 	m, ok := readMessage(published)
+	if eventNames[published.Event] == "" {
+		return "", nil
+	}
 	if !ok {
-		return nil
+		return validate.NotStored("the Encounter has no identifier"), nil
 	}
 	store := c.Store()
 	stored, child, err := readScreenings(ctx, store.View, c.Caller(), m)
 	// The write below is rejected under a former identity, so that the publisher learns that the child's record lacks it.
 	if errors.Is(err, people.ErrCircle) || err == nil && child.Invalidated && !child.Restrictions.OfFormerIdentity() {
-		return nil
+		return validate.NotStored("the NHS number is invalidated"), nil
 	}
 	if err != nil {
-		return err
+		return "", err
 	}
 	lineage, err := sender.LineageOf(ctx, store.Within(directory.MaxAge), c.Caller(), s.env.Now())
 	if err != nil {
-		return err
+		return "", err
 	}
 	at, err := s.locate(ctx, stored, lineage, m)
 	if err != nil {
-		return err
+		return "", err
 	}
+	outdated := validate.NotStored("the message is outdated, or the child has too many screenings")
 	if at.outdated {
-		return nil
+		return outdated, nil
 	}
 	next, request := m.screening(at.key), service.RequestFor(published.Request, "newborn")
 	next.Identity = at.identity
-	_, err = store.UpdateOnce(ctx, at.key.Subject, request, func(tx *txn.Tx) error {
-		return put(tx, at.key, next, request)
+	isStored := false
+	earlier, err := store.UpdateOnce(ctx, at.key.Subject, request, func(tx *txn.Tx) error {
+		err := put(tx, at.key, next, request)
+		isStored = !tx.Pending().IsZero()
+		return err
 	})
-	return err
+	if err != nil {
+		return "", err
+	}
+	if !isStored && earlier == nil {
+		return outdated, nil
+	}
+	return "", nil
 }
 
 // put stores a screening unless a later message has arrived. At equal times a withdrawal wins.

@@ -45,14 +45,11 @@ func (p *checkProgress) add(optedOut bool) {
 func (p *checkProgress) hasOptedOut(i int) bool { return p.OptedOut[i/8]&(1<<(i%8)) != 0 }
 
 // checkOptOuts works on a bulk check for one turn. The reply has the same numbers, leaving out people who have opted
-// out. A message with another workflow, no subject or no local id gets no reply.
+// out.
 //
 // Each turn reads the whole file before it looks up any number, because a single bad row changes the whole reply. It
 // then continues from the checkpoint. A file of one batch needs none; a larger one has a turn of its own for the reply.
 func (s *server) checkOptOuts(ctx context.Context, l service.InboundMessage) error {
-	if l.Workflow != UpholdWorkflow || l.Subject == "" || l.LocalID == "" {
-		return nil
-	}
 	file, err := readCheckFile(l.Body)
 	if err != nil {
 		return err

@@ -33,7 +33,9 @@ func New(env *service.Env) service.Module {
 		Access: service.Access{Policy: policy, Allow: Allow},
 		Errors: service.ErrorFormat{Codes: errorCodes},
 		Hooks: service.Hooks{
-			Inbox: service.Inbox{Mailbox: UpholdMailbox, Receive: s.checkOptOuts},
+			Inbox: service.Inbox{
+				Mailbox: UpholdMailbox, Workflows: []string{UpholdWorkflow}, NeedsReferences: true, Receive: s.checkOptOuts,
+			},
 			Steps: []service.StepHandler{updateStep.Handler(shareUpdate)},
 		},
 	}
@@ -63,7 +65,7 @@ func (s *server) FindConsent(ctx context.Context, r *vertebrav1.FindConsentReque
 			return fhir.Response{}, err
 		}
 		best := -1
-		err = people.ViewFunc(c.View).Each(ctx, search.person, func(r record.Reader, of people.Holder) error {
+		err = people.ViewFunc(c.View).Search(ctx, search.person, func(r record.Reader, of people.Holder) error {
 			c.Redact(consentRule, of)
 			rank, err := search.Under(of.Number).rank(r)
 			if err == nil && rank > best {

@@ -122,7 +122,11 @@ func (s *server) report(ctx context.Context, c service.Call, u *upload,
 		}
 		// The sender gets its own document back, even if a later report stays current.
 		body, err := reportRule.Show(visibility.Read, p.Restrictions.ForParty(), u.stamped(res))
-		return fhir.Response{Status: 200, Version: res.Version, Body: body}, err
+		resp := fhir.Response{Status: 200, Version: res.Version, Body: body}
+		if !stored {
+			resp = validate.Warn(resp, validate.NotStored("a report that was issued later stays current"))
+		}
+		return resp, err
 	}, func(r record.Reader, o record.Outcome) (fhir.Response, error) {
 		res := result{ID: string(o.Note), Number: fhir.Number(o.Subject), Version: o.Version}
 		body, err := res.document(r, p.Restrictions.ForParty())
@@ -162,6 +166,7 @@ func notify(r record.Reader, e service.Event) ([]service.Notice, error) {
 	notice := service.Notice{
 		ID: "results/" + e.Position, Organisation: res.Requester, FirstMailbox: true, Workflow: workflow,
 		ContentType: "application/fhir+json", LocalID: res.ID, Parts: res.parts(), RedactParts: true,
+		Optional: true, // the national way is the signal and a read
 	}
 	h, err := people.HolderOf(r, res.Number)
 	if err == nil && h.Into == "" && h.Restrictions == nil && len(stored.Body) <= service.MaxNoticeBytes {

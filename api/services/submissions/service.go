@@ -62,7 +62,7 @@ func (c Config) New(env *service.Env) service.Module {
 		s.retries.WithLabelValues(o)
 	}
 	return service.Module{Name: "submissions", Records: s.recordTypes(), Hooks: service.Hooks{
-		Inbox:      service.Inbox{Mailbox: mailbox, Receive: s.receive},
+		Inbox:      service.Inbox{Mailbox: mailbox, Workflows: []string{fileWorkflow}, Receive: s.receive},
 		Tasks:      map[record.Table]service.Task{record.Unmatched: s.retryUnmatched, erasures.ID: s.runErasure},
 		TaskWork:   map[record.Table]background.Kind{record.Unmatched: background.Rematch},
 		OnMutation: c.Research.schedule,
@@ -79,9 +79,9 @@ type server struct {
 	lines, files, retries *prometheus.CounterVec
 }
 
-// receive works on a file for one time slice. It ignores a message with another workflow or from a deleted mailbox.
+// receive works on a file for one time slice. It ignores a message from a deleted mailbox.
 func (s *server) receive(ctx context.Context, l service.InboundMessage) error {
-	if l.Workflow != fileWorkflow || l.From.Organisation == "" {
+	if l.From.Organisation == "" {
 		s.files.WithLabelValues("ignored").Inc()
 		return nil
 	}

@@ -2,9 +2,11 @@ package summaries
 
 import (
 	"cmp"
+	"slices"
 	"strconv"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/validate"
 	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
@@ -45,7 +47,11 @@ func Store(tx *txn.Tx, u Upload, others OtherNumbers, request record.RequestID) 
 		return fhir.Response{}, DuplicateEvent(u.id, u.number)
 	}
 	version, err := u.put(tx, s, others, false)
-	return accepted(tx, request, version), err
+	resp := accepted(tx, request, version)
+	if !slices.ContainsFunc(tx.Pending().Writes, func(w record.Write) bool { return w.Key == summaryKey(u.number) }) {
+		resp = validate.Warn(resp, validate.NotStored("a later summary stays current"))
+	}
+	return resp, err
 }
 
 // Load stores a summary for an operator, and responds with 201. For a known summary it responds with 200 and writes

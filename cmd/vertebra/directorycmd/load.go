@@ -33,7 +33,8 @@ const loadHelp = `Load the CSV files of the Organisation Data Service (ODS), in 
 
 A file's name says what it holds: epraccur, etr, ets, edispensary, eccg, succ or succarc. Use --as for
 another name, or for - (standard input). Each row creates or replaces one organisation, and organisations
-that the file does not list are kept. Bad rows are reported and left out. It is safe to load a file again.
+that the file does not list are kept. Bad rows are reported and left out, and the exit status is then 3.
+It is safe to load a file again.
 
 A file named postcodes gives the positions from which the Directory of Services searches. Each row has a
 postcode district or sector, a latitude and a longitude, such as LS1 6,53.80,-1.55. A header such as
@@ -43,6 +44,8 @@ postcode,longitude,latitude sets another order; a file whose header is not under
 type loader struct {
 	*adminapi.Operator
 	as, encoding string
+	// leftOut counts the bad rows of all files.
+	leftOut int
 }
 
 func loadCommand(o *adminapi.Operator) *cobra.Command {
@@ -75,6 +78,9 @@ func (l *loader) run(ctx context.Context, paths []string) (err error) {
 			return fmt.Errorf("%s: %w", path, err)
 		}
 	}
+	if l.leftOut > 0 {
+		return &cli.StatusError{Status: cli.ExitFindings, Err: fmt.Errorf("%d rows were left out", l.leftOut)}
+	}
 	return nil
 }
 
@@ -88,6 +94,7 @@ func (l *loader) load(ctx context.Context, client *adminapi.Client, path string,
 	skipped := 0
 	file, err := checkFile(in, format, l.encoding != "", func(line int64, reason string) {
 		skipped++
+		l.leftOut++
 		fmt.Fprintf(l.Stderr, "%s:%d: left out: %s\n", path, line, reason)
 	})
 	if err != nil {

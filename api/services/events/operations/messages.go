@@ -13,6 +13,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/capability"
 	"vertebra/api/fhir/issues"
+	"vertebra/api/fhir/validate"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/fact"
 	"vertebra/api/framework/people"
@@ -256,18 +257,22 @@ func (s *messagesServer) PublishMessage(ctx context.Context, r *vertebrav1.Publi
 		published := service.PublishedMessage{
 			Event: p.Event, Person: p.Person, Withdraws: p.Withdraws, Updates: p.Updates, Bundle: p.Bundle, Request: request,
 		}
+		var warnings string
 		for _, hook := range s.config.PublishHooks() {
-			if err := hook(ctx, c, published); err != nil {
+			warning, err := hook(ctx, c, published)
+			if err != nil {
 				return fhir.Response{}, err
 			}
+			warnings = cmp.Or(warnings, warning) // only one hook keeps each kind of message
 		}
 		for _, piece := range p.Pieces(id, s.env.Now()) {
 			if err := s.env.Store.Update(ctx, subject, txn.Repeatable(func(tx *txn.Tx) error { tx.Put(piece); return nil })); err != nil {
 				return fhir.Response{}, err
 			}
 		}
-		return c.Write(ctx, subject, request,
+		resp, err := c.Write(ctx, subject, request,
 			func(tx *txn.Tx) (fhir.Response, error) { return events.Publish(tx, p, id, request), nil },
 			func(record.Reader, record.Outcome) (fhir.Response, error) { return fhir.Response{Status: 202}, nil })
+		return validate.Warn(resp, warnings), err
 	})
 }

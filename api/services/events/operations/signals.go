@@ -135,6 +135,9 @@ func (s *signalsServer) SubscribeSignals(ctx context.Context, r *vertebrav1.Subs
 	subscribe := service.Operation{Name: "SubscribeSignals", Writes: true, Body: r.GetBody()}
 	return s.serve(ctx, subscribe, subscribers, []string{contentTypeFHIR}, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		q, err := events.ParseSignalRequest(r.GetBody().GetData(), true)
+		if err == nil && !s.env.Sandbox {
+			err = q.CheckEndpoint()
+		}
 		if err != nil {
 			return fhir.Response{}, err
 		}
@@ -157,30 +160,32 @@ func (s *signalsServer) ListSignals(ctx context.Context, r *vertebrav1.ListSigna
 		if err != nil {
 			return fhir.Response{}, err
 		}
-		withheld, err := s.isWithheld(ctx, c)
+		isSilent, err := s.silence(ctx, c)
 		if err != nil {
 			return fhir.Response{}, err
 		}
 		return c.Read(ctx, events.RegistrySubject, func(v record.Reader) (fhir.Response, error) {
-			return events.List(v, c.Caller().Application, from, signalsPrefix, withheld)
+			return events.List(v, c.Caller().Application, from, signalsPrefix, isSilent)
 		})
 	})
 }
 
-// isWithheld reports whether the signals of the caller's subscriptions are withheld.
-func (s *signalsServer) isWithheld(ctx context.Context, c service.Call) (bool, error) {
-	return s.config.IsWithheld(ctx, events.Subscription{Service: events.Signals, Owner: c.Caller().Application})
+// silence returns a function that reports whether one of the caller's subscriptions gets no signals. The sandbox
+// pretends that a queue does, as the national test suites expect.
+func (s *signalsServer) silence(ctx context.Context, c service.Call) (func(events.Subscription) bool, error) {
+	withheld, err := s.config.IsWithheld(ctx, events.Subscription{Service: events.Signals, Owner: c.Caller().Application})
+	return func(of events.Subscription) bool { return withheld || of.IsForQueue() && !s.env.Sandbox }, err
 }
 
 // ReadSignals implements vertebrav1.EventSignalsServer.
 func (s *signalsServer) ReadSignals(ctx context.Context, r *vertebrav1.SubscriptionRequest) (*httpbody.HttpBody, error) {
 	return s.serve(ctx, service.Operation{Name: "ReadSignals"}, subscribers, nil, func(ctx context.Context, c service.Call) (fhir.Response, error) {
-		withheld, err := s.isWithheld(ctx, c)
+		isSilent, err := s.silence(ctx, c)
 		if err != nil {
 			return fhir.Response{}, err
 		}
 		return c.Read(ctx, events.RegistrySubject, func(v record.Reader) (fhir.Response, error) {
-			return events.ReadSignals(v, r.GetId(), c.Caller(), withheld)
+			return events.ReadSignals(v, r.GetId(), c.Caller(), isSilent)
 		})
 	})
 }
@@ -193,6 +198,9 @@ func (s *signalsServer) ReplaceSignals(ctx context.Context, r *vertebrav1.Replac
 			return fhir.Response{}, err
 		}
 		q, err := events.ParseSignalRequest(r.GetBody().GetData(), false)
+		if err == nil && !s.env.Sandbox {
+			err = q.CheckEndpoint()
+		}
 		if err != nil {
 			return fhir.Response{}, err
 		}

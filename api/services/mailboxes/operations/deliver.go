@@ -54,6 +54,9 @@ func (s *Server) run(ctx context.Context, errand mailboxes.FollowUpTask, later f
 	if !found {
 		return errNoReader
 	}
+	if mailboxes.CheckInbox(inbox, m) != nil { // a node of 0.9 has accepted the upload
+		return nil
+	}
 	inChunks := func(ctx context.Context, workflow string, chunks int, chunk func(int) io.Reader) (bool, error) {
 		if !registered {
 			return true, nil

@@ -35,6 +35,11 @@ func (c *call) send(ctx context.Context) error {
 	if err := mailboxes.CheckWorkflow(m.Workflow, c.mailbox, to); err != nil {
 		return err
 	}
+	if inbox, found := c.server.node.Inbox(m.To); found && to.Service {
+		if err := mailboxes.CheckInbox(inbox, m); err != nil {
+			return err
+		}
+	}
 	if err := c.checkGrant(m.Workflow, to); err != nil {
 		return err
 	}
