@@ -81,7 +81,7 @@ func released(t *testing.T, send func(method, path, as, body string) (int, strin
 		if status != http.StatusOK {
 			t.Fatal(status, resp)
 		}
-		if len(gjson.Get(resp, "values").Array()) == 1 {
+		if gjson.Get(resp, "values.0").Str != "" {
 			got.WriteString(letter)
 		}
 	}

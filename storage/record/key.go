@@ -158,7 +158,7 @@ const (
 	// SafeguardingAccesses records the most recent queries for a patient's plans. Rest is empty.
 	SafeguardingAccesses Table = 65
 	// PseudonymKeys holds the keys of each pseudonym domain. Subject names the domain, in the control group; Rest is
-	// empty.
+	// "direct-care" for the record that exempts it from opt-outs, and otherwise empty.
 	PseudonymKeys Table = 67
 	// Reidentifications logs requests to reverse pseudonyms. Subject is the domain; Rest ends in the log index.
 	Reidentifications Table = 68

@@ -149,6 +149,7 @@ func (s *server) export(ctx context.Context, c call) (err error) {
 		}
 		o.Cohort = &g.cohort
 	}
+	o.SMART = c.caller.SMART != nil
 	if err := o.restrictTypes(c.caller.SMART); err != nil {
 		return err
 	}

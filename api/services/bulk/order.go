@@ -30,6 +30,8 @@ type order struct {
 	Since    time.Time `json:"since,omitzero"`
 	Until    time.Time `json:"until,omitzero"`
 	Parquet  bool      `json:"parquet,omitempty"`
+	// SMART is set if a SMART token started the export.
+	SMART bool `json:"smart,omitempty"`
 	// Domain is the pseudonym domain of a pseudonymised export.
 	Domain  string `json:"domain,omitempty"`
 	Purpose string `json:"purpose,omitempty"`
@@ -177,8 +179,11 @@ func domainsOf(caller access.Caller) (domains []string) {
 func (o *order) permit(caller access.Caller) error {
 	domains := domainsOf(caller)
 	switch named := slices.Contains(caller.Scopes, exportScope); {
-	case named && (o.Purpose == "" || domains == nil):
+	case named && o.Purpose == "":
 		return nil
+	case domains == nil: // an identified export has every patient, including those who have opted out
+		return errorCodes.Forbidden("An export for research or planning is pseudonymised, and needs the scope " + exportScope + ":DOMAIN").
+			WithDetail("an operator must create a domain with vertebra access domain, and grant the application its scope")
 	case o.Purpose == "":
 		return invalid("_purpose is required for an extract without names: research or planning")
 	case len(domains) > 1:

@@ -381,5 +381,8 @@ func (x *exporter) shaped(one service.Resource, n fhir.Number) []byte {
 	if x.pseudonyms != nil {
 		one.Body = x.pseudonymised(one, n)
 	}
+	if x.SMART {
+		one.Body = withoutAttachmentURLs(one.Body)
+	}
 	return subset(one, x.Elements)
 }

@@ -269,7 +269,7 @@ func TestRequests(t *testing.T) {
 	}
 }
 
-// The response keeps the order and omits opt-outs. An error gives a value's index without quoting it.
+// The response keeps every place, also that of an opt-out. An error gives a value's index without quoting it.
 func TestPseudonymise(t *testing.T) {
 	s := newFakeShard()
 	d, other := s.add(t, "d", 1, false), s.add(t, "e", 2, false)
@@ -281,7 +281,7 @@ func TestPseudonymise(t *testing.T) {
 		return q
 	}
 	q := ask(`["9990000018","9000000009","9990000018"]`, `"Research release"`)
-	a, err := deidentify.Pseudonymise(d, q)
+	a, err := deidentify.Pseudonymise(d, q, nil)
 	if err != nil || !json.Valid(a.Body) || a.ContentType != "application/json" {
 		t.Fatal(string(a.Body), err)
 	}
@@ -290,15 +290,15 @@ func TestPseudonymise(t *testing.T) {
 		t.Error(made)
 	}
 	numbers, err := q.Numbers()
-	if err != nil || !slices.Equal(numbers, []fhir.Number{"9990000018", "9000000009", "9990000018"}) || !q.IsRelease() || ask("[]", `"direct care"`).IsRelease() || !ask("[]", `"NHS planning"`).IsRelease() {
+	if err != nil || !slices.Equal(numbers, []fhir.Number{"9990000018", "9000000009", "9990000018"}) {
 		t.Error(numbers, err)
 	}
-	a, err = deidentify.Pseudonymise(d, q.Without([]bool{true, false, true}))
-	if got := gjson.GetBytes(a.Body, "values").Array(); err != nil || len(got) != 1 || got[0].String() != made[1].String() {
+	a, err = deidentify.Pseudonymise(d, q, map[int]bool{0: true, 2: true})
+	if got := gjson.GetBytes(a.Body, "values").Array(); err != nil || len(got) != 3 || got[0].Raw != "null" || got[1].String() != made[1].String() {
 		t.Error(string(a.Body), err)
 	}
 	bad := ask(`["9990000018","9990000010"]`, `""`)
-	_, err = deidentify.Pseudonymise(d, bad)
+	_, err = deidentify.Pseudonymise(d, bad, nil)
 	refused(t, "invalid", err, 400)
 	_, err = bad.Numbers()
 	refused(t, "invalid", err, 400)
@@ -311,7 +311,7 @@ func TestPseudonymise(t *testing.T) {
 	}
 	_, err = deidentify.Reidentify(other, back)
 	refused(t, "another domain's", err, 400)
-	if a, err := deidentify.Pseudonymise(d, ask("[]", `""`)); err != nil || string(a.Body) != `{"values":[]}` {
+	if a, err := deidentify.Pseudonymise(d, ask("[]", `""`), nil); err != nil || string(a.Body) != `{"values":[]}` {
 		t.Error(string(a.Body), err)
 	}
 }
@@ -369,7 +369,7 @@ func FuzzRequest(f *testing.F) {
 		q, err := deidentify.ParseRequest(deidentify.OpPseudonymise, body)
 		if err == nil {
 			var a fhir.Response
-			if a, err = deidentify.Pseudonymise(d, q); err == nil && !json.Valid(a.Body) {
+			if a, err = deidentify.Pseudonymise(d, q, nil); err == nil && !json.Valid(a.Body) {
 				t.Fatal(string(a.Body))
 			}
 		}
@@ -412,7 +412,7 @@ func BenchmarkRequest(b *testing.B) {
 		if err != nil {
 			b.Fatal(err)
 		}
-		if _, err := deidentify.Pseudonymise(d, q); err != nil {
+		if _, err := deidentify.Pseudonymise(d, q, nil); err != nil {
 			b.Fatal(err)
 		}
 	}

@@ -42,6 +42,22 @@ func KeysKey(domain string) record.Key {
 	return domainKeys.Key(record.Subject(record.ControlPrefix+"pseudonyms/"+domain), "")
 }
 
+// directCareKey returns the key of the record that exists while a domain is registered for direct care.
+func directCareKey(domain string) record.Key {
+	return domainKeys.Key(KeysKey(domain).Subject, "direct-care")
+}
+
+// setDirectCare registers a domain for direct care, or ends that.
+func setDirectCare(tx *txn.Tx, domain string, forCare bool) {
+	key := directCareKey(domain)
+	switch registered := tx.Version(key) != 0; {
+	case forCare && !registered:
+		tx.Put(record.Write{Key: key, Body: []byte("true")})
+	case registered && !forCare:
+		tx.Delete(key)
+	}
+}
+
 // storedKey is one version of a domain's key.
 type storedKey struct {
 	Key  []byte `json:"key"`

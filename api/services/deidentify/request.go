@@ -103,38 +103,25 @@ func ParseRequest(op Operation, body []byte) (Request, error) {
 // unknownDomain returns the 400 error for a domain that does not exist.
 func unknownDomain() *fhir.Issue { return errorCodes.BadValue("The domain is unknown") }
 
-// IsRelease reports whether the purpose is research or planning, to which opt-outs apply.
-func (q Request) IsRelease() bool {
-	purpose := strings.ToLower(q.Purpose)
-	return strings.Contains(purpose, "research") || strings.Contains(purpose, "planning")
-}
-
-// Numbers parses the values as NHS numbers. It returns nil for other types.
+// Numbers returns the NHS number that each value stands for, or nil if the type has none. A person ID is the NHS number of
+// a patient who has one, and any other gets "".
 func (q Request) Numbers() ([]fhir.Number, error) {
-	if q.Type != NHSNumber {
+	if q.Type != NHSNumber && q.Type != PersonID {
 		return nil, nil
 	}
 	numbers := make([]fhir.Number, len(q.Values))
 	for i, value := range q.Values {
+		if q.Type == PersonID {
+			value = strings.TrimSpace(value)
+		}
 		n, ok := fhir.ParseNumber(value)
-		if !ok {
+		if ok {
+			numbers[i] = n
+		} else if q.Type == NHSNumber {
 			return nil, q.invalid(i)
 		}
-		numbers[i] = n
 	}
 	return numbers, nil
-}
-
-// Without returns the request without the patients who have opted out.
-func (q Request) Without(optedOut []bool) Request {
-	kept := make([]string, 0, len(q.Values))
-	for i, value := range q.Values {
-		if !optedOut[i] {
-			kept = append(kept, value)
-		}
-	}
-	q.Values = kept
-	return q
 }
 
 // invalid returns the 400 error for the value at index i. It does not quote the value, which is personal data.
@@ -147,12 +134,17 @@ func (q Request) invalid(i int) *fhir.Issue {
 	return errorCodes.BadValue(fmt.Sprintf("Value %d is no %s", i, q.Type))
 }
 
-// Pseudonymise returns the response to POST /pseudonymise, in the order of the values.
-func Pseudonymise(d *Domain, q Request) (fhir.Response, error) {
+// Pseudonymise returns the response to POST /pseudonymise, in the order of the values. The places that are set in
+// withheld get null, so that a client can still pair the response with its rows.
+func Pseudonymise(d *Domain, q Request, withheld map[int]bool) (fhir.Response, error) {
 	body := append(make([]byte, 0, 16+64*len(q.Values)), `{"values":[`...)
 	for i, value := range q.Values {
 		if i > 0 {
 			body = append(body, ',')
+		}
+		if withheld[i] {
+			body = append(body, "null"...)
+			continue
 		}
 		made, ok := d.AppendPseudonym(append(body, '"'), q.Type, value)
 		if !ok {

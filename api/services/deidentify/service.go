@@ -77,18 +77,47 @@ func (s *server) Pseudonymise(ctx context.Context, r *vertebrav1.PseudonymiseReq
 		if err != nil {
 			return fhir.Response{}, err
 		}
-		for _, number := range numbers {
-			c.Audit().AddPatient(record.Subject(number))
+		if q.Purpose != "" {
+			c.Audit().SetReason(q.Purpose)
 		}
-		if q.IsRelease() && numbers != nil {
-			gone, err := s.optedOut(ctx, s.env, s.env.Now(), numbers)
-			if err != nil {
-				return fhir.Response{}, err
+		var patients []fhir.Number
+		var places []int
+		for i, number := range numbers {
+			if number != "" {
+				c.Audit().AddPatient(record.Subject(number))
+				patients, places = append(patients, number), append(places, i)
 			}
-			q = q.Without(gone)
 		}
-		return Pseudonymise(domain, q)
+		optedOut, err := s.optOutsIn(ctx, q.Domain, patients)
+		if err != nil {
+			return fhir.Response{}, err
+		}
+		withheld := map[int]bool{}
+		for i, out := range optedOut {
+			withheld[places[i]] = out
+		}
+		return Pseudonymise(domain, q, withheld)
 	})
+}
+
+// optOutsIn reports for each patient whether they have opted out. It returns nil for a domain that serves direct care, to
+// which opt-outs do not apply. The request's purpose cannot decide that, because the client writes it.
+func (s *server) optOutsIn(ctx context.Context, domain string, patients []fhir.Number) ([]bool, error) {
+	if len(patients) == 0 {
+		return nil, nil
+	}
+	key, forCare := directCareKey(domain), false
+	err := s.env.Store.Within(keysAge)(ctx, key.Subject, func(r record.Reader) (err error) {
+		_, forCare, err = r.Get(key)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	if forCare {
+		return nil, nil
+	}
+	return s.optedOut(ctx, s.env, s.env.Now(), patients)
 }
 
 // Reidentify implements vertebrav1.DeidentifyServer. It records the request before it responds.

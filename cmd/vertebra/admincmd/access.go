@@ -117,10 +117,17 @@ func accessPermissionCommand(o *adminapi.Operator) *cobra.Command {
 }
 
 func accessDomainCommand(o *adminapi.Operator) *cobra.Command {
-	rotate := false
-	cmd := cli.Command("domain NAME", "Create a pseudonym domain, or rotate its key", cobra.ExactArgs(1), func(ctx context.Context, args []string) error {
-		return o.Call(ctx, http.MethodPost, "domains", map[string]any{"domain": args[0], "rotate": rotate}, &struct{}{})
+	var rotate, directCare bool
+	var cmd *cobra.Command
+	cmd = cli.Command("domain NAME", "Create a pseudonym domain, or rotate its key", cobra.ExactArgs(1), func(ctx context.Context, args []string) error {
+		request := map[string]any{"domain": args[0], "rotate": rotate}
+		if cmd.Flags().Changed("direct-care") {
+			request["directCare"] = directCare
+		}
+		return o.Call(ctx, http.MethodPost, "domains", request, &struct{}{})
 	})
+	cmd.Flags().BoolVar(&directCare, "direct-care", false,
+		"the domain serves direct care, so patients who have opted out get pseudonyms too; --direct-care=false ends that")
 	cmd.Flags().BoolVar(&rotate, "rotate", false, "rotate the domain's key; existing pseudonyms can still be re-identified")
 	return cmd
 }
