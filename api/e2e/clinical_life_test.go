@@ -329,7 +329,7 @@ func TestClinicalRecordsFollowANewIdentity(t *testing.T) {
 		r.expect(r.get(consumerPath+"/DocumentReference/"+pointer), 404)
 		r.expect(r.send("app:imms", "GET", imms+"/"+vaccination, ""), 404)
 		r.expect(r.send("user:ndop", "GET", optOut+"/"+consent, ""), 404)
-		r.expect(r.consent(old), 404)
+		r.expect(r.consent(old), 200, "total", "0")
 		r.hasPlans(old, "0", "0")
 
 		r.expect(r.consent(to), 200, "entry.0.resource.status", "active")

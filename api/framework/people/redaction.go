@@ -22,6 +22,8 @@ type Redaction struct {
 	// reader is the caller who gets the result, and parties are those who already know the resource's texts.
 	reader  reader
 	parties Parties
+	// summarised is set by [Redaction.OfSummary].
+	summarised bool
 	// former is set if the patient has a new identity.
 	former bool
 }

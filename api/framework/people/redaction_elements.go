@@ -43,14 +43,17 @@ func (c *Redaction) Apply(resource *fhir.Value) {
 	})
 	delete(x.people, "#")
 	delete(x.people, "")
+	carers := c.carersIn(resource) // before their resources are removed
 	before := references(resource, map[string]bool{})
 	x.cut(resource)
 	for dropUnreferenced(resource, before, references(resource, map[string]bool{})) {
 	}
 	providers := removePlaces(resource, &x.details)
-	if !c.parties.include(c.reader) {
-		x.details.strike(resource, providers)
+	if c.sparesTexts() {
+		return
 	}
+	x.details.strike(resource, providers)
+	carers.strikeNarratives(resource)
 }
 
 // redactor is the state of one call of [Redaction.Apply].

@@ -41,7 +41,7 @@ func (s server) findPage(ctx context.Context, c service.Call, search Search) (fh
 		return fhir.Response{}, err
 	}
 	bundle, w := fhir.Bundle{KeepEmptyEntry: true}, paging.NewWindow[fhir.Entry](from.Position, search.count, paging.PageBytes)
-	err = people.ViewFunc(c.View).Each(ctx, fhir.Number(search.Person), func(r record.Reader, of people.Holder) error {
+	err = people.ViewFunc(c.View).Search(ctx, fhir.Number(search.Person), func(r record.Reader, of people.Holder) error {
 		c.Redact(pointerRule, of)
 		return search.each(r, of.Number, func(p storedPointer) error {
 			bundle.Total++

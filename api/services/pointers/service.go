@@ -112,7 +112,7 @@ func (s server) find(ctx context.Context, c service.Call, search Search, err err
 	}
 	search.reserve = func(bytes int) error { return s.env.Reserve(ctx, bytes) }
 	var found SearchResults
-	err = people.ViewFunc(c.View).Each(ctx, fhir.Number(search.Person), func(r record.Reader, of people.Holder) (err error) {
+	err = people.ViewFunc(c.View).Search(ctx, fhir.Number(search.Person), func(r record.Reader, of people.Holder) (err error) {
 		c.Redact(pointerRule, of)
 		found, err = search.Collect(r, record.Subject(of.Number), found)
 		return err

@@ -70,5 +70,8 @@ func (s *server) searchPage(ctx context.Context, c service.Call, q query, page p
 
 // matches reports whether the query selects one of a patient's roles. proxy is the person that the query names, if any.
 func (q query) matches(r role, proxy person) bool {
+	if q.proxy != "" && proxy.Restrictions.OfFormerIdentity() {
+		return false // a former identity responds like a number that has no records
+	}
 	return (q.proxy == "" || proxy.has(r.proxy())) && (len(q.statuses) == 0 || slices.Contains(q.statuses, r.status()))
 }

@@ -124,7 +124,7 @@ func (s *server) searchByPerson(ctx context.Context, name, kind string, sent par
 func (s *server) findOfPerson(ctx context.Context, c *call, kind string, n fhir.Number,
 	w *paging.Window[*fhir.Value]) (total int, err error) {
 	own := c.Caller().Mode == access.Patient
-	p, err := c.personOf(ctx, c.View, n, func(r record.Reader, _ fhir.Number, states []state) error {
+	p, err := c.readPerson(ctx, c.View, n, func(r record.Reader, _ fhir.Number, states []state) error {
 		for _, one := range states {
 			if one.Kind != kind || !own && (c.sidesOf(one) == 0 || !c.targets(one)) {
 				continue
@@ -147,11 +147,14 @@ func (s *server) findOfPerson(ctx context.Context, c *call, kind string, n fhir.
 		return nil
 	})
 	switch {
-	case err != nil || p.Invalidated && !p.OtherPatient:
+	case err != nil:
 		return 0, err
+	case p.Invalidated && !p.OtherPatient: // without a redaction, which would turn a former identity's result into 404
+		return 0, nil
 	case p.OtherPatient:
 		return 0, forbidden("Patients may ask for their own referrals and bookings only")
 	}
+	c.redactFor(p)
 	return total, nil
 }
 

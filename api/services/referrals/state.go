@@ -347,12 +347,17 @@ type person struct {
 // personOf reads a patient, and applies their redaction to the response. If set, more is called for each number.
 func (c *call) personOf(ctx context.Context, in people.ViewFunc, n fhir.Number, more func(record.Reader, fhir.Number, []state) error) (person, error) {
 	p, err := c.readPerson(ctx, in, n, more)
+	c.redactFor(p)
+	return p, err
+}
+
+// redactFor applies a patient's redaction to the response.
+func (c *call) redactFor(p person) {
 	shown := p.Holder
 	if isApplication(c.Caller()) { // it gets only the records that its organisation sent or received
 		shown.Restrictions = shown.Restrictions.ForParty()
 	}
 	c.Redact(careRule, shown)
-	return p, err
 }
 
 // readPerson is like personOf, but leaves the redaction to the caller.

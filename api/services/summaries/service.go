@@ -94,7 +94,7 @@ func newest(ctx context.Context, c service.Call, in people.ViewFunc, n fhir.Numb
 	var resp fhir.Response
 	var newest Latest
 	var hidden *people.Redaction
-	err := in.Each(ctx, n, func(r record.Reader, of people.Holder) error {
+	err := in.Search(ctx, n, func(r record.Reader, of people.Holder) error {
 		hidden = cmp.Or(of.Restrictions, hidden)
 		found, err := ReadLatest(r, of.Number)
 		if err != nil || !found.Newer(newest) {
@@ -107,7 +107,7 @@ func newest(ctx context.Context, c service.Call, in people.ViewFunc, n fhir.Numb
 	if err != nil {
 		return fhir.Response{}, err
 	}
-	if hidden.OfFormerIdentity() {
+	if hidden.OfFormerIdentity() { // the identity has changed during the search
 		c.Redact(summaryRule, people.Holder{Restrictions: hidden}) // the server withholds the whole response
 	}
 	resp.Body, err = summaryRule.Show(visibility.Read, hidden.For(c.Caller()).WithParties(newest.parties()), resp.Body)

@@ -1,0 +1,81 @@
+package people
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"vertebra/api/fhir"
+)
+
+// OfSummary returns the redaction for a GP summary. Its narrative says where the patient collects medicines and is
+// treated, and every worker of a practice can open it at a desk. It therefore also loses the patient's practice and
+// dispensers, and is struck out even for the practice that wrote it.
+//
+// Any other writer is still spared, because it could upload guesses and see which is struck out. The patient's own
+// practice has nothing to guess.
+func (c *Redaction) OfSummary() *Redaction {
+	if c == nil {
+		return nil
+	}
+	copied := *c
+	copied.summarised = true
+	return &copied
+}
+
+// sparesTexts reports whether the reader gets the record's texts as they were written.
+func (c *Redaction) sparesTexts() bool {
+	if !c.parties.include(c.reader) {
+		return false
+	}
+	if !c.summarised || c.parties.Reader || len(c.own) == 0 {
+		return true
+	}
+	// A registration that has an end does not count, so no clock is needed.
+	practice := CurrentPractice(c.own[0], time.Date(9999, time.January, 1, 0, 0, 0, 0, time.UTC))
+	return practice == "" || !strings.EqualFold(practice, c.reader.organisation)
+}
+
+// carersIn returns the patient's practices and dispensers, if the resource is a summary: their codes, and the names that
+// the patient's record or the summary gives them.
+func (c *Redaction) carersIn(summary *fhir.Value) (d details) {
+	if !c.summarised || len(c.own) == 0 {
+		return d
+	}
+	patient, err := fhir.ParseJSON(c.own[0])
+	if err != nil { // it was parsed before it was stored
+		return d
+	}
+	carers := slices.Clone(patient.Get("generalPractitioner").List())
+	for _, extension := range patient.Get("extension").List() {
+		if new(Nominations).field(extension.Get("url").Str()) != nil {
+			carers = append(carers, extension.Get("valueReference"))
+		}
+	}
+	codes := map[string]bool{}
+	for _, carer := range carers {
+		code := carer.Get("identifier").Get("value").Str()
+		codes[strings.ToUpper(code)] = code != ""
+		d.add(code)
+		d.add(carer.Get("display").Str())
+	}
+	eachObject(summary, func(o *fhir.Value) {
+		isCarer := func(id *fhir.Value) bool { return codes[strings.ToUpper(id.Get("value").Str())] }
+		if o.Get("resourceType").Str() == "Organization" && slices.ContainsFunc(o.Get("identifier").List(), isCarer) {
+			d.add(o.Get("name").Str())
+		}
+	})
+	return d
+}
+
+// strikeNarratives is like strike, but leaves all elements other than narratives, such as those that name the author.
+func (d *details) strikeNarratives(resource *fhir.Value) {
+	if len(d.folded)+len(d.words)+len(d.longWords) == 0 {
+		return
+	}
+	eachObject(resource, func(o *fhir.Value) {
+		if narrative := o.Get("div"); narrative != nil {
+			d.strike(narrative, nil)
+		}
+	})
+}
