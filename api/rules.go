@@ -66,3 +66,6 @@ func KnownScopes() []string {
 	slices.Sort(scopes)
 	return slices.Compact(scopes)
 }
+
+// ServiceMailboxes returns the IDs of the mailboxes that services read. A sender needs a grant for each of them.
+func ServiceMailboxes() []string { return declared().InboxMailboxes() }

@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -423,7 +424,7 @@ func (w *disclosureRig) call(operation string, h http.Header, r disclosureReques
 	if err == nil && !method.IsStreamingServer() {
 		err = stream.CloseSend()
 	}
-	if err == nil {
+	if err == nil || errors.Is(err, io.EOF) { // after EOF, RecvMsg returns the status
 		err = stream.RecvMsg(out)
 	}
 	if err != nil {

@@ -28,11 +28,11 @@ type cardRig struct {
 	revoked map[int64]time.Time
 }
 
-// Roots implements message.Authorities.
-func (r *cardRig) Roots() *x509.CertPool { return r.roots }
+// Known implements message.Authorities.
+func (r *cardRig) Known() *x509.CertPool { return r.roots }
 
-// HasCRL implements message.Authorities.
-func (r *cardRig) HasCRL(*x509.Certificate) bool { return true }
+// Vouches implements message.Authorities.
+func (r *cardRig) Vouches(*x509.Certificate) bool { return true }
 
 // Lacks implements message.Authorities.
 func (r *cardRig) Lacks() string { return "" }

@@ -242,7 +242,7 @@ func samples() []sample {
 		{"prescriptions", "SendTask", "POST", eps + "/Task", `{"resourceType":"Bundle","type":"transaction"}`, "WAP", eitherDispense, "", "", "B0570 B0572"},
 		{"prescriptions", "SendClaim", "POST", eps + "/Claim", `{"resourceType":"Claim"}`, "W", dispensing, "", "", "B0570 B0572"},
 		{"prescriptions", "UpdateStatus", "POST", eps, `{"resourceType":"Bundle","type":"transaction"}`, "WAP", eitherDispense, "", "", "B0570 B0572"},
-		{"prescriptions", "VerifySignature", "POST", eps + "/$verify-signature", "{}", "W", "", "", "", "B0401 B0570 B0572 B0420 B0058 B0278 B0068"},
+		{"prescriptions", "VerifySignature", "POST", eps + "/$verify-signature", "{}", "W", "", "fhir-dispensing", "", "B0401 B0570 B0572 B0420 B0058 B0278 B0068"},
 		{"prescriptions", "ValidateMessage", "POST", eps + "/$validate", "{}", "WAPS", "", "", "", ""},
 		{"prescriptions", "TrackPrescriptions", "GET", eps + "/Task?patient:identifier=" + system + self, "", "W", "", "fhir-dispensing", "", "B0401 B0570 B0572 B0420 B0058 B0278 B0068"},
 		{"prescriptions", "FindPrescriptions", "GET", tracker + "?patient.identifier=" + system + self, "", "W", "", "clinical-prescription-tracker", "", "B0401 B0570 B0572 B0420 B0058 B0278 B0068"},

@@ -36,6 +36,6 @@ func TestGoClientGuideDispensesASignedPrescription(t *testing.T) {
 	if err := os.WriteFile(file, []byte(order), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	g.run(node, "openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=Other -keyout prescriber.key -out prescriber.pem")
+	g.run(node, "openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=Other -keyout certs/prescriber.key -out certs/prescriber.pem")
 	expect(id + " has an invalid signature\n")
 }

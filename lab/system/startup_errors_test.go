@@ -35,6 +35,7 @@ func TestTemporaryStartupErrorsAllowRestart(t *testing.T) {
 	}{
 		"the settings":                    {[]string{"--config", later}, cli.ExitFailed, "no such file"},
 		"certificates":                    {[]string{"--certs", later}, cli.ExitFailed, "--certs: "},
+		"a prescribers' CRL that is none": {[]string{"--prescribers-ca", filepath.Join(good, "clients-ca.pem"), "--prescribers-crl", filepath.Join(good, "n1.pem")}, cli.ExitFailed, "n1.pem: block 1"},
 		"certificates that expired":       {[]string{"--certs", folder(func(o *certs.Options) { o.Now = o.Now.Add(-48 * time.Hour) })}, cli.ExitFailed, "valid from"},
 		"the time":                        {[]string{"--certs", folder(func(o *certs.Options) { o.Now = o.Now.Add(48 * time.Hour) })}, cli.ExitFailed, "valid from"},
 		"the operators' authority":        {[]string{"--certs", halfCopied, "--admin", "192.0.2.1:7070"}, cli.ExitFailed, "--admin: "},

@@ -266,7 +266,7 @@ func TestRevocationFollowsIssuers(t *testing.T) {
 			if got := signers.Revoked(card.certificate); !got.Equal(test.want) {
 				t.Errorf("%s: revoked from %v, want %v", name, got, test.want)
 			}
-			chains, err := card.certificate.Verify(x509.VerifyOptions{Roots: signers.Roots()})
+			chains, err := card.certificate.Verify(x509.VerifyOptions{Roots: signers.Known()})
 			if got := connections.get().trusts(chains); err != nil || got != test.want.IsZero() {
 				t.Errorf("%s: a connection is trusted: %v, %v", name, got, err)
 			}

@@ -96,7 +96,7 @@ func TestAnAcceptedCRLTakesEffect(t *testing.T) {
 			got = err.Error()
 		case !signers.Revoked(card.certificate).IsZero():
 			got = "revoked"
-		case !signers.HasCRL(ca.certificate):
+		case !signers.Vouches(ca.certificate):
 			got = "unlisted"
 		}
 		if !strings.Contains(got, test.want) {
@@ -131,6 +131,9 @@ func TestRevocationsOutlastTheirFiles(t *testing.T) {
 	// The node never sees the compromised CA and its revocation in the same files.
 	install(bundleOf(root, cards), crlForm{number: 2, card: stolenCA, reason: reasonCACompromise}.signedBy(t, root))
 	install(bundleOf(cards), crlForm{number: 3}.signedBy(t, cards))
+	if signers.Vouches(retiredCA.certificate) || !signers.Vouches(cards.certificate) {
+		t.Error("the CAs that vouch are not those in the files")
+	}
 	for card, want := range map[*credential]time.Time{forged: revoked.Always(), stolen: revoked.Always(), repeat: {}, suspended: {}} {
 		got, mayBe := signers.Revoked(card.certificate), signers.MayBeRevoked(card.certificate.Raw)
 		if !got.Equal(want) || mayBe == want.IsZero() {

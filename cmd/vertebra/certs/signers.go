@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"vertebra/api/framework/pemfile"
 	"vertebra/api/server/revoked"
 )
 
@@ -34,6 +35,8 @@ type signerTrust struct {
 	// inFile finds revocations through the CAs in the file, and everKnown through all that a node has trusted. Both
 	// count, because a CA that has been removed must not provide a path around a revoked one.
 	inFile, everKnown revocations
+	// known holds the CAs of everKnown.
+	known *x509.CertPool
 }
 
 // OpenSigners loads a CA file and a CRL file. Either may be missing or have no name, and no signer is trusted until both
@@ -74,16 +77,21 @@ func (s *Signers) trust() *signerTrust {
 	t.inFile = revocations{suspended: files.suspended, remembered: s.register}
 	t.everKnown = t.inFile
 	t.inFile.findPaths(files.authorities)
-	t.everKnown.findPaths(s.register.CAs())
+	cas := s.register.CAs()
+	t.everKnown.findPaths(cas)
+	t.known = pemfile.Pool(cas)
 	s.latest.Store(t)
 	return t
 }
 
-// Roots returns the trusted CAs.
-func (s *Signers) Roots() *x509.CertPool { return s.by.get().roots }
+// Known returns every CA that a node of the cluster has had in its file. Only [Signers.Vouches] says which are trusted.
+func (s *Signers) Known() *x509.CertPool { return s.trust().known }
 
-// HasCRL reports whether the CRL file has a list for the certificates that a CA issues.
-func (s *Signers) HasCRL(ca *x509.Certificate) bool { return s.by.get().covered[string(ca.RawSubject)] }
+// Vouches reports whether a CA is in the CA file, and the CRL file has a list for the certificates that it issues.
+func (s *Signers) Vouches(ca *x509.Certificate) bool {
+	trust := s.by.get()
+	return trust.known[string(ca.Raw)] && trust.covered[string(ca.RawSubject)]
+}
 
 // Lacks returns what an operator must install before any signer can be trusted, or "".
 func (s *Signers) Lacks() string {
@@ -91,7 +99,7 @@ func (s *Signers) Lacks() string {
 	switch {
 	case !trust.hasCAs():
 		return "the prescribers' CAs and their CRLs, in the files of --prescribers-ca and --prescribers-crl"
-	case !slices.ContainsFunc(trust.authorities, s.HasCRL):
+	case !slices.ContainsFunc(trust.authorities, s.Vouches):
 		return "the CRLs of the prescribers' CAs, in the file of --prescribers-crl"
 	}
 	return ""

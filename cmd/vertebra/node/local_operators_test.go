@@ -1,11 +1,11 @@
 package node
 
 import (
-	"context"
 	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"os/user"
 	"strconv"
 	"strings"
@@ -36,18 +36,55 @@ func TestWhichLocalUsersAreOperators(t *testing.T) {
 	}
 }
 
-func TestUnidentifiedClientGetsOnlyMetricsAndHealth(t *testing.T) {
-	handler := onlyLocalOperators(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}), slog.New(slog.DiscardHandler))
+// adminRoutes collects the patterns of the admin port.
+type adminRoutes []string
+
+func (r *adminRoutes) Handle(pattern string, _ http.Handler) { *r = append(*r, pattern) }
+
+func (r *adminRoutes) HandleFunc(pattern string, _ func(http.ResponseWriter, *http.Request)) {
+	*r = append(*r, pattern)
+}
+
+// Every route of the admin port has a row in the table of grants, and only the open ones serve a client whom the kernel
+// does not name as an operator.
+func TestAdminPortServesOnlyOperators(t *testing.T) {
+	table, err := os.ReadFile("../../../api/e2e/testdata/grants.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	open := map[string]bool{"GET /metrics/../admin/v1/history": false}
+	for line := range strings.Lines(string(table)) {
+		if cells := strings.Split(line, "|"); len(cells) == 3 && strings.Contains(cells[0], " /") {
+			open[strings.TrimSpace(cells[0])] = strings.TrimSpace(cells[1]) == "anyone"
+		}
+	}
+	var routes adminRoutes
+	AdminPages(&routes, nil, nil)
+	(&ClusterAPI{}).Route(&routes)
+	for _, call := range backupCalls(nil) {
+		routes = append(routes, call.Pattern)
+	}
+	for _, route := range routes {
+		if _, listed := open[route]; !listed {
+			t.Errorf("%s has no row in api/e2e/testdata/grants.txt", route)
+		}
+	}
+
+	admin, err := StartAdmin(Settings{Admin: "127.0.0.1:0"}, NewRegistry(), func() error { return nil }, slog.New(slog.DiscardHandler))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer admin.Server.Close()
 	conn, _ := net.Pipe()
 	defer conn.Close()
-	for path, want := range map[string]int{
-		"/metrics": 200, "/livez": 200, "/readyz": 200,
-		"/": 403, "/admin/v1/history": 403, "/cluster/v1/status": 403, "/debug/pprof/heap": 403, "/metrics/../admin/v1/history": 403,
-	} {
+	ctx := admin.Server.ConnContext(t.Context(), conn)
+	for route, isOpen := range open {
+		method, path, _ := strings.Cut(route, " ")
 		resp := httptest.NewRecorder()
-		handler.ServeHTTP(resp, httptest.NewRequestWithContext(withLocalPeer(context.Background(), conn), "GET", path, nil))
-		if resp.Code != want || strings.Contains(resp.Body.String(), "operators-ca.pem") != (want == 403) {
-			t.Errorf("%s: %d %s", path, resp.Code, resp.Body)
+		admin.Server.Handler.ServeHTTP(resp, httptest.NewRequestWithContext(ctx, method, "http://127.0.0.1"+path, nil))
+		denied := resp.Code == http.StatusForbidden && strings.Contains(resp.Body.String(), "operators-ca.pem")
+		if denied == isOpen {
+			t.Errorf("%s: %d %.200s", route, resp.Code, resp.Body)
 		}
 	}
 }

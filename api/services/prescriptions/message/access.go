@@ -97,7 +97,7 @@ var policy = access.Policy{
 	{Operation: "SendTask", Worker: access.Conditional, Application: access.Conditional, Privileged: access.Conditional, CheckedByService: true},
 	{Operation: "SendClaim", Worker: access.Conditional, CheckedByService: true},
 	{Operation: "UpdateStatus", Worker: access.Conditional, Application: access.Conditional, Privileged: access.Conditional, CheckedByService: true},
-	{Operation: "VerifySignature", Worker: access.Conditional, CheckedByService: true},
+	{Operation: "VerifySignature", Worker: access.Conditional, CheckedByService: true, APIs: apis},
 	{Operation: "TrackPrescriptions", Worker: access.Conditional, CheckedByService: true, APIs: apis},
 	{Operation: "FindPrescriptions", Worker: access.Conditional, CheckedByService: true, APIs: apis},
 	{Operation: "ViewPrescription", Worker: access.Conditional, CheckedByService: true, APIs: apis},

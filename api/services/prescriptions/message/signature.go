@@ -28,10 +28,10 @@ type Signatures struct {
 
 // Authorities provides the current CAs for prescribers. It must be safe for concurrent use.
 type Authorities interface {
-	// Roots returns the CA certificates.
-	Roots() *x509.CertPool
-	// HasCRL reports whether the revocations of one of them are known.
-	HasCRL(ca *x509.Certificate) bool
+	// Known returns the certificates of all CAs that the cluster knows, including those that it no longer trusts.
+	Known() *x509.CertPool
+	// Vouches reports whether this node trusts one of them now, and knows its revocations.
+	Vouches(ca *x509.Certificate) bool
 	// Lacks returns what an operator must install before any certificate can be trusted, or "".
 	Lacks() string
 	// Revoked returns the time from which a certificate's signatures are invalid, or zero.
@@ -54,8 +54,10 @@ func (s Signatures) check(b *Bundle, now time.Time) (fails bool, err error) {
 		return false, nil
 	}
 	why := s.verify(b, data, now)
+	// The node's files may be incomplete or out of date, and a sound order that was stored as invalid would be lost.
 	if why == certificateUnlisted {
-		return false, cannotJudge("the CRL of the CA that issued the prescriber's certificate, in the file of --prescribers-crl")
+		return false, cannotJudge("the CA that issued the prescriber's certificate and its CRL, " +
+			"in the files of --prescribers-ca and --prescribers-crl")
 	}
 	return why != "", nil
 }
@@ -207,7 +209,7 @@ const (
 	certificateUnusable  = "Certificate is invalid"
 	certificateExpired   = "Certificate expired when signed"
 	certificateUntrusted = "Certificate is not of a known authority"
-	certificateUnlisted  = "Certificate is of an authority whose revocations are unknown"
+	certificateUnlisted  = "Certificate is of an authority that is not trusted now"
 	certificateOutdated  = "Certificate was not valid when the order arrived"
 	certificateRevoked   = "Certificate is revoked"
 )
@@ -301,7 +303,7 @@ func certified(by Authorities, certificate *x509.Certificate, signed, came time.
 	if by == nil {
 		return ""
 	}
-	chains, err := certificate.Verify(x509.VerifyOptions{Roots: by.Roots(), CurrentTime: signed, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}})
+	chains, err := certificate.Verify(x509.VerifyOptions{Roots: by.Known(), CurrentTime: signed, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}})
 	if err != nil {
 		return certificateUntrusted
 	}
@@ -317,7 +319,7 @@ func certified(by Authorities, certificate *x509.Certificate, signed, came time.
 		return certificateOutdated
 	}
 	// Every CA is a root, so a chain ends at the certificate's issuer.
-	if !slices.ContainsFunc(chains, func(chain []*x509.Certificate) bool { return by.HasCRL(chain[len(chain)-1]) }) {
+	if !slices.ContainsFunc(chains, func(chain []*x509.Certificate) bool { return by.Vouches(chain[len(chain)-1]) }) {
 		return certificateUnlisted
 	}
 	return ""

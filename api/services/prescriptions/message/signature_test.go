@@ -103,13 +103,13 @@ type oneAuthority struct {
 	unlisted bool
 }
 
-func (a *oneAuthority) Roots() *x509.CertPool {
+func (a *oneAuthority) Known() *x509.CertPool {
 	pool := x509.NewCertPool()
 	pool.AddCert(a.certificate)
 	return pool
 }
 
-func (a *oneAuthority) HasCRL(*x509.Certificate) bool { return !a.unlisted }
+func (a *oneAuthority) Vouches(*x509.Certificate) bool { return !a.unlisted }
 
 func (a *oneAuthority) Lacks() string { return "" }
 
