@@ -2,6 +2,7 @@ package placement
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"time"
 )
@@ -226,8 +227,9 @@ func (d *draft) isEligible(n Node, s Shard, role Role) bool {
 // target picks a node for a new voter that replaces without. It prefers the data centre with the fewest voters of the
 // shard, then the node with the least load relative to its capacity.
 func (d *draft) target(s Shard, without Server) (best Node, found bool) {
+	allowed := d.allowedCrowd(s, without)
 	for _, n := range d.nodes {
-		if !d.mayTake(n, s, Voter) {
+		if !d.mayTake(n, s, Voter) || d.votersInCentre(s.ID, n.DataCentre, without) > allowed {
 			continue
 		}
 		if !found || cmp.Or(
@@ -237,6 +239,32 @@ func (d *draft) target(s Shard, without Server) (best Node, found bool) {
 		}
 	}
 	return best, found
+}
+
+// allowedCrowd returns how many of a shard's other voters may be in the data centre of a voter that replaces without.
+//
+// A repair may go anywhere, because any voter is better than none. A voter that still works keeps the shard's spread, and
+// waits for a node that lacks room or is briefly down. Only if no such node exists does it take the best that is left.
+func (d *draft) allowedCrowd(s Shard, without Server) int {
+	least := math.MaxInt
+	if without == (Server{}) || d.writtenOff(without) {
+		return least
+	}
+	for _, n := range d.nodes {
+		if d.isCandidate(n, s) {
+			least = min(least, d.votersInCentre(s.ID, n.DataCentre, without))
+		}
+	}
+	return max(least, d.votersInCentre(s.ID, d.centre(without), without))
+}
+
+// isCandidate reports whether a node could become a voter of the shard if it were up and its disk had room.
+func (d *draft) isCandidate(n Node, s Shard) bool {
+	if n.State == Lost && !d.gone(n.Server()) {
+		n.State = Active
+	}
+	n.Down, n.Load.ReadOnly = false, false
+	return d.isEligible(n, s, Voter)
 }
 
 // compareFill compares how full two nodes would be if each gained a replica of the shard. The number of replicas breaks

@@ -265,7 +265,7 @@ func (d *draft) unmet() (blocked []Blocked) {
 		if len(voters) < d.wanted(s) {
 			reason := fmt.Sprintf("%d of %d voters", len(voters), d.wanted(s))
 			if _, free := d.target(s, Server{}); !free {
-				reason += ", and " + cmp.Or(d.lackOfRoom(s), "no node can take another: add one")
+				reason += ", and " + cmp.Or(d.obstacle(s, Server{}), "no node can take another: add one")
 			}
 			blocked = append(blocked, Blocked{Shard: s.ID, Reason: reason})
 		}
@@ -277,7 +277,7 @@ func (d *draft) unmet() (blocked []Blocked) {
 				continue
 			}
 			_, free := d.target(s, server)
-			switch lack := d.lackOfRoom(s); {
+			switch lack := d.obstacle(s, server); {
 			case d.gone(server) && !free && lack != "":
 				blocked = append(blocked, Blocked{s.ID, server, "lost, and " + lack})
 			case !free && lack != "":

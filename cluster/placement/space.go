@@ -59,7 +59,8 @@ func NewSpace(nodes []Node, reports map[string]*DiskReport, copies []Copy) *Spac
 		}
 	}
 	for _, c := range copies {
-		if c.Phase == CopyReceiving {
+		// The parts that have arrived stay on the disk while a copy waits for its source.
+		if c.Phase == CopyReceiving || c.BytesTotal > 0 {
 			s.arrived[replicaID{c.Shard, c.Node}] = c.progressShare()
 		}
 	}
@@ -124,7 +125,7 @@ func (d *draft) abandonOverfilling(moves []Move) (changed bool) {
 		}
 		n, _ := d.node(m.Add)
 		needs := space.outstanding(m.Shard, m.Add)
-		// A copy that is waiting for its source may have most of its data on the disk already.
+		// A copy that has not reported since its node restarted may have most of its data on the disk already.
 		_, measured := space.arrived[replicaID{m.Shard, m.Add.Node}]
 		isCertain := measured || d.role(m.Shard, m.Add) == "" || n.Load.ReadOnly
 		if isCertain && needs > 0 && reserved[m.Add]+needs > room {
@@ -137,19 +138,40 @@ func (d *draft) abandonOverfilling(moves []Move) (changed bool) {
 	return changed
 }
 
-// lackOfRoom names the nodes that only their disks keep from becoming a voter of the shard, or returns "".
-func (d *draft) lackOfRoom(s Shard) string {
-	var ids []string
+// obstacle explains why no node can replace the voter without, by naming the nodes for which it waits. It returns "" if
+// there are none.
+func (d *draft) obstacle(s Shard, without Server) string {
+	var full, down []string
+	allowed := d.allowedCrowd(s, without)
 	for _, n := range d.nodes {
-		if d.isEligible(n, s, Voter) && !d.fits(n, s) {
-			ids = append(ids, n.ID)
+		switch {
+		case !d.isCandidate(n, s), d.votersInCentre(s.ID, n.DataCentre, without) > allowed:
+		case !n.live():
+			down = append(down, n.ID)
+		case !d.mayTake(n, s, Voter):
+			full = append(full, n.ID)
 		}
 	}
-	if len(ids) == 0 {
+	if len(full) > 0 {
+		return strings.Join(full, " and ") + verb(len(full), " has", " have") +
+			" no room for a replica: free up disk space, or add a node" + d.placeOf(s, without)
+	}
+	if len(down) > 0 && d.placeOf(s, without) != "" {
+		return "waits for " + strings.Join(down, " or ") + " to return, so that it can stay" + d.placeOf(s, without)
+	}
+	return ""
+}
+
+// placeOf says where a voter's successor must be, if another data centre would have a node for it.
+func (d *draft) placeOf(s Shard, without Server) string {
+	allowed := d.allowedCrowd(s, without)
+	isExcluded := func(n Node) bool {
+		return d.isEligible(n, s, Voter) && d.votersInCentre(s.ID, n.DataCentre, without) > allowed
+	}
+	if !slices.ContainsFunc(d.nodes, isExcluded) {
 		return ""
 	}
-	return strings.Join(ids, " and ") + verb(len(ids), " has", " have") +
-		" no room for a replica: free up disk space, or add a node"
+	return " in a data centre that keeps the voters spread"
 }
 
 // spaceProblems returns a note for each node that has no room for any of the shards that it lacks. Without it, nothing

@@ -84,9 +84,35 @@ func TestPlanningWithUnequalDisksAndShards(t *testing.T) {
 		w.unlessFatal(rapid.SampledFrom(w.nodes).Draw(t, "node").ID, func(n *Node) {
 			n.State = rapid.SampledFrom([]State{Active, Draining, Removed}).Draw(t, "state")
 		})
+		before := w.placement
 		d.settle(w)
 		checkEvenSlots(w)
+		checkSpreadIsKept(w, before)
 	})
+}
+
+// checkSpreadIsKept checks that no shard has voters in fewer data centres than before. It excuses a shard that needed a
+// repair, or whose voter left a data centre without another node.
+func checkSpreadIsKept(w *world, before Placement) {
+	d := newDraft(w.placement.Shards, w.placement.Replicas, w.nodes, w.settings, w.now)
+	centres := func(p Placement, id ShardID) int {
+		used := map[string]bool{}
+		for _, r := range p.ReplicasOf(id) {
+			if r.Role == Voter {
+				used[d.centre(r.Server)] = true
+			}
+		}
+		return len(used)
+	}
+	isExcused := func(r Replica) bool {
+		stays := func(n Node) bool { return n.State == Active && n.DataCentre == d.centre(r.Server) }
+		return d.gone(r.Server) || !slices.ContainsFunc(w.nodes, stays)
+	}
+	for _, s := range before.Shards {
+		if !slices.ContainsFunc(before.ReplicasOf(s.ID), isExcused) && centres(w.placement, s.ID) < centres(before, s.ID) {
+			w.t.Fatalf("shard %d went from %v to %v", s.ID, before.ReplicasOf(s.ID), w.placement.ReplicasOf(s.ID))
+		}
+	}
 }
 
 // checkEvenSlots checks that no node has over a shard's slots more than a neighbour that has room for that shard. It

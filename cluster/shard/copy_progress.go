@@ -23,6 +23,8 @@ type copyProgress struct {
 	atLeast uint64
 	pulled  transfer.Progress
 	began   time.Time // of that transfer
+	// interrupted means that the last pull ended without an installation.
+	interrupted bool
 	// position is the last observed index of a replica that is catching up.
 	position uint64
 	// advanced is when there last was progress, or zero if the replica has caught up.
@@ -37,8 +39,12 @@ func (c *copyProgress) begin(now time.Time, atLeast uint64) {
 	if atLeast != c.atLeast || c.advanced.IsZero() {
 		c.advanced = now
 	}
+	earlier := c.pulled
 	c.phase, c.atLeast, c.began = placement.CopyWaiting, atLeast, now
 	c.pulled, c.left = transfer.Progress{}, countdown{}
+	if c.interrupted { // the parts of the last attempt are still on the disk
+		c.pulled.Bytes, c.pulled.BytesTotal = earlier.Bytes, earlier.BytesTotal
+	}
 }
 
 // connected records that a source has been reached. Its scan of a large shard takes hours and sends nothing, so the
@@ -59,6 +65,9 @@ func (c *copyProgress) note(now time.Time, p transfer.Progress) (stalled bool) {
 	if p.Index != c.pulled.Index {
 		c.left = countdown{}
 	}
+	if p.BytesTotal == 0 { // no manifest has arrived yet
+		p.Bytes, p.BytesTotal = c.pulled.Bytes, c.pulled.BytesTotal
+	}
 	c.phase, c.pulled = placement.CopyReceiving, p
 	if p.LastErr != nil {
 		c.phase = placement.CopyWaiting
@@ -72,7 +81,7 @@ func (c *copyProgress) note(now time.Time, p transfer.Progress) (stalled bool) {
 func (c *copyProgress) end(now time.Time, installed bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.phase = ""
+	c.phase, c.interrupted = "", !installed
 	if installed {
 		c.phase, c.advanced, c.left = placement.CopyCatchingUp, now, countdown{}
 	}

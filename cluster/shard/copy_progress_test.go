@@ -45,7 +45,7 @@ func TestCopyProgress(t *testing.T) {
 	expect("stalled", placement.Copy{Phase: placement.CopyWaiting, Stalled: true, Bytes: 400, BytesTotal: 1000}, 0)
 	c.end(now, false)
 	c.begin(now, 100)
-	expect("a retry is no progress", placement.Copy{Phase: placement.CopyWaiting, Stalled: true}, 0)
+	expect("a retry is no progress", placement.Copy{Phase: placement.CopyWaiting, Stalled: true, Bytes: 400, BytesTotal: 1000}, 0)
 	if c.note(now, transfer.Progress{LastErr: transfer.ErrBusy}) {
 		t.Error("a retry is abandoned before it can try a second source")
 	}
