@@ -93,9 +93,23 @@ func IsName(host string) bool {
 	return err != nil && host != ""
 }
 
+// withPort returns the addresses in the order in which to try them. It alternates the families, as RFC 8305 asks, so that
+// a silent family delays the other by only one attempt. Each family keeps its order, and the first address stays first.
 func withPort(ips []netip.Addr, port string) (addresses []string) {
+	var first, second []netip.Addr
 	for _, ip := range ips {
-		addresses = append(addresses, net.JoinHostPort(ip.String(), port))
+		if ip.Unmap().Is4() == ips[0].Unmap().Is4() {
+			first = append(first, ip)
+		} else {
+			second = append(second, ip)
+		}
+	}
+	for i := range max(len(first), len(second)) {
+		for _, family := range [][]netip.Addr{first, second} {
+			if i < len(family) {
+				addresses = append(addresses, net.JoinHostPort(family[i].String(), port))
+			}
+		}
 	}
 	return addresses
 }
