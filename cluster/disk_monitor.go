@@ -29,6 +29,7 @@ type diskMonitor struct {
 	contention contention
 	readOnly   atomic.Bool // a copy of state.ReadOnly
 	short      atomic.Bool // set while there is no space to spare for copies
+	tight      atomic.Bool // likewise, for the log of an absent member
 	// outOfSpace is set after a write fails for lack of space, regardless of the reported free space.
 	outOfSpace atomic.Bool
 	// abandoned is cancelled if the node closes while a write is waiting for space.
@@ -64,6 +65,9 @@ func (d *diskMonitor) IsReadOnly() bool { return d.readOnly.Load() }
 
 // HasRoom implements [shard.Disk].
 func (d *diskMonitor) HasRoom() bool { return !d.short.Load() }
+
+// HasRoomForAbsent implements [shard.Disk].
+func (d *diskMonitor) HasRoomForAbsent() bool { return !d.tight.Load() }
 
 // CPUDelay implements [shard.Disk].
 func (d *diskMonitor) CPUDelay() time.Duration { return d.contention.cpuDelay() }
@@ -168,6 +172,7 @@ func (d *diskMonitor) measureSpace() {
 	d.freeBytes, d.usedBytes = usage.Available, usage.Total-min(usage.Available, usage.Total)
 	d.readOnly.Store(d.state.ReadOnly)
 	short := d.state.ReadOnly || usage.Available < d.thresholds.Spare(usage.Total)
+	d.tight.Store(short || usage.Available < d.thresholds.SpareForAbsent(usage.Total))
 	if wasShort := d.short.Swap(short); short && !wasShort {
 		d.log.Warn("disk space is short; copies of busy shards may have to start again", "available_bytes", usage.Available)
 	}

@@ -110,10 +110,13 @@ func (m *nodeMetrics) Describe(to chan<- *prometheus.Desc) {
 // Collect implements prometheus.Collector.
 func (m *nodeMetrics) Collect(to chan<- prometheus.Metric) {
 	for _, n := range m.sources.directory.Load().Nodes {
-		if n.State != placement.Removed && n.Server().String() != m.host.Server {
+		if n.State == placement.Removed {
+			m.host.Counts.RemovePeer(n.ID)
+		} else if n.Server().String() != m.host.Server {
 			m.host.Counts.AddPeer(n.ID)
 		}
 	}
+	m.host.Counts.RemoveMergedShards(m.table)
 	for _, c := range m.sources.collectors {
 		c.Collect(to)
 	}

@@ -158,7 +158,8 @@ func (n *Node) openReplica(s *shard.Shard) (*shard.Replica, error) {
 	return s.OpenReplica(n.jobs.Begin, nil)
 }
 
-// notices returns the problems from [Config.Notices] and those about deliveries, logs, clocks and diverged replicas.
+// notices returns the problems from [Config.Notices] and those about deliveries, logs, garbage, clocks and diverged
+// replicas.
 func (n *Node) notices() (notices []placement.Problem) {
 	if n.config.Notices != nil {
 		notices = n.config.Notices()
@@ -166,7 +167,7 @@ func (n *Node) notices() (notices []placement.Problem) {
 	for _, text := range n.jobs.Backlogs.DeliveryNotes() {
 		notices = append(notices, placement.Problem{Severity: placement.Note, Text: text})
 	}
-	return slices.Concat(notices, n.logNotices(), clockNotices(n.table), n.dir.DivergedCopies())
+	return slices.Concat(notices, n.logNotices(), n.jobs.CollectionNotices(), clockNotices(n.table), n.dir.DivergedCopies())
 }
 
 // logNotices returns a note for each reason why the node has given up the log for an absent member of some shards.

@@ -107,6 +107,16 @@ func (d *Directory) Centre(node string) string {
 	return at.DataCentre
 }
 
+// MayReturn reports whether a server may run again. A node that is only lost may return until it has been replaced.
+func (d *Directory) MayReturn(server string) bool {
+	parsed, err := placement.ParseServer(server)
+	n, known := d.Load().Node(parsed.Node)
+	if err != nil || !known {
+		return true // this node may not have heard of it yet
+	}
+	return n.State != placement.Removed && n.Server() == parsed
+}
+
 // Version returns the cluster version.
 func (d *Directory) Version() int { return d.Load().Version }
 

@@ -5,8 +5,8 @@
 // the erasures that have been swept and whose events have expired:
 //
 //  1. Wait until each local replica has dropped those events, and collected the garbage from before the pass.
-//  2. Trim each log to the collection floor. Every replica has applied that much, and whatever was collected
-//     was written below it.
+//  2. Trim each log to the collection floor. Every replica has applied that much or needs a copy, and whatever was
+//     collected was written below it.
 //  3. Rewrite the index segments that have deleted documents. That also empties the store's queue for the index.
 //  4. Rewrite the store.
 //  5. Wait until an operator has deleted any copies of the store. Later passes do not wait for that.

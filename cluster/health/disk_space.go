@@ -34,6 +34,9 @@ func (r DiskThresholds) Spare(total uint64) uint64 {
 	return 2 * leading
 }
 
+// SpareForAbsent is like Spare, for the log of an absent member. It is higher, so that this log gives way before a copy.
+func (r DiskThresholds) SpareForAbsent(total uint64) uint64 { return r.Spare(total) * 3 / 2 }
+
 // DiskState describes the restrictions caused by low disk space.
 type DiskState struct {
 	// A ReadOnly node accepts no writes and leads no shards. A Full node also stops appending to its logs.

@@ -46,7 +46,7 @@ type mark struct {
 const maxMarks = 1000
 
 // floor records the visible index and returns the index to collect up to, or 0 if there is nothing to collect. The
-// result never exceeds everywhere, the lowest visible index of any replica. changes counts applied mutations, so that a
+// result never exceeds everywhere, the lowest index that anything still needs. changes counts applied mutations, so that a
 // collection, which also advances the visible index, does not trigger another.
 func (c *collector) floor(now time.Time, visible, everywhere, changes uint64) uint64 {
 	if c.changes != changes && len(c.marks) < maxMarks {
@@ -68,39 +68,47 @@ func (c *collector) floor(now time.Time, visible, everywhere, changes uint64) ui
 // CollectLoop collects old versions in the shards that this node leads, until ctx is done.
 func (a *Supervisor) CollectLoop(ctx context.Context) {
 	collectors := map[shard.ShardID]*collector{}
-	for {
-		if !pacing.SleepOn(ctx, a.Host.Clock.Base, collectEvery) {
-			return
-		}
+	for pacing.SleepOn(ctx, a.Host.Clock.Base, collectEvery) {
 		for _, s := range a.Shards() {
 			r := s.Local()
-			if r == nil || !r.Established() {
+			if r == nil {
+				continue
+			}
+			r.ReviewGivenUpLog(ctx)
+			if !r.Established() {
 				continue
 			}
 			Of(r).splitting.size.Store(&size{r.State.Bounds().Generation, r.State.DiskBytes()})
-			now := a.Host.Clock.Base.Now()
-			everywhere, allReported := r.AsLeader.Reports.Least(r.Group().Membership.Members().Servers, r.Server, now.Add(-collectEvery))
-			if !allReported {
-				continue // an unreachable replica may still be serving older positions
-			}
 			if collectors[s.ID] == nil {
 				collectors[s.ID] = &collector{}
 			}
-			if len(collectors[s.ID].marks) == 0 && hasLeftovers(r) {
-				collectors[s.ID] = &collector{changes: math.MaxUint64}
-			}
-			if len(collectors[s.ID].marks) > 0 {
-				kept, err := a.kept(ctx, r)
-				if err != nil {
-					continue
-				}
-				everywhere = min(everywhere, kept)
-			}
-			floor := collectors[s.ID].floor(now, r.Visible.Load(), everywhere, r.AppliedMutations())
-			if err := Of(r).Collect(ctx, floor); err != nil && ctx.Err() == nil {
-				a.Host.Log.Warn("garbage collection failed; will retry", "shard", r.ID, "error", err)
-			}
+			a.collectOnce(ctx, r, collectors[s.ID])
 		}
+	}
+}
+
+// collectOnce collects as much of a leader's garbage as is old enough, and as its members and exports allow.
+func (a *Supervisor) collectOnce(ctx context.Context, r *shard.Replica, c *collector) {
+	now := a.Host.Clock.Base.Now()
+	limit, err := a.collectionLimit(ctx, r, now.Add(-collectEvery))
+	if err != nil {
+		return // the control group is unavailable
+	}
+	if len(c.marks) == 0 && hasLeftovers(r) {
+		*c = collector{changes: math.MaxUint64}
+	}
+	highest := limit.Floor
+	if len(c.marks) > 0 {
+		kept, err := a.kept(ctx, r)
+		if err != nil {
+			return
+		}
+		highest = min(highest, kept)
+	}
+	floor := c.floor(now, r.Visible.Load(), highest, r.AppliedMutations())
+	Of(r).collectionWait.Store(c.waitFor(limit, now))
+	if err := Of(r).Collect(ctx, floor); err != nil && ctx.Err() == nil {
+		a.Host.Log.Warn("garbage collection failed; will retry", "shard", r.ID, "error", err)
 	}
 }
 

@@ -28,6 +28,8 @@ type jobs struct {
 	reindexing *reindexing
 	backfills  map[string]*backfillProgress
 	splitting  splitting
+	// collectionWait is nil unless garbage collection waits for a member.
+	collectionWait atomic.Pointer[collectionWait]
 	// absorbing wakes absorbLoop. Its capacity is 1.
 	absorbing chan struct{}
 }

@@ -36,6 +36,7 @@ func (c jobsCollector) Describe(to chan<- *prometheus.Desc) {
 	to <- c.outbox.behind
 	to <- c.outbox.letters
 	to <- c.outbox.lag
+	to <- collectionWaitMetric
 }
 
 // Collect implements prometheus.Collector. Followers report 0, so that series do not appear and disappear with
@@ -45,6 +46,7 @@ func (c jobsCollector) Collect(to chan<- prometheus.Metric) {
 		one.Collect(to)
 	}
 	c.outbox.collectSurveys(to, c.backlogs)
+	collectWaitMetrics(to, c.shards())
 	for _, s := range c.shards() {
 		r := s.Local()
 		if r == nil {

@@ -7,7 +7,7 @@ import (
 
 // A member that has been away can catch up from the log in minutes, where a copy of a large shard takes hours. While a
 // member is away or behind, every replica therefore keeps its log from the collection floor. The floor is replicated and
-// never passes such a member, so the log is still there after any restart or change of leader. It also keeps nothing that
+// stays below such a member, so the log is still there after any restart or change of leader. It also keeps nothing that
 // an erasure could already have removed, because that waits for the floor too.
 //
 // Two things end this. The log is shortened once it exceeds half of the shard's size, because a copy is then about as
@@ -31,6 +31,8 @@ type absentLog struct {
 	// from is the first entry to keep, or 0. shortfall lasts until no member is absent.
 	from      uint64
 	shortfall LogShortfall
+	// givenUp lasts as long as shortfall. It is also set for a small shard, which the status does not mention.
+	givenUp bool
 }
 
 // logState holds the facts on which an [absentLog] decides.
@@ -38,7 +40,9 @@ type logState struct {
 	absent, hasRoom bool
 	// floor is the collection floor, and first and last are the bounds of the log.
 	floor, first, last uint64
-	shardBytes         uint64
+	// lowest is an index that every absent member is known to have stored, or 0.
+	lowest     uint64
+	shardBytes uint64
 	// bytesFrom returns the size of the log from an index onwards.
 	bytesFrom func(index uint64) uint64
 }
@@ -49,11 +53,11 @@ func (a *absentLog) decide(s logState) {
 	defer a.mu.Unlock()
 	a.from = 0
 	if !s.absent || s.shardBytes < smallShardBytes {
-		a.shortfall = ""
+		a.shortfall, a.givenUp = "", s.absent
 		return
 	}
 	if !s.hasRoom || a.shortfall == diskShort { // a log with a gap would only fill the disk again
-		a.shortfall = diskShort
+		a.shortfall, a.givenUp = diskShort, true
 		return
 	}
 	a.from = max(s.floor, s.first, 1)
@@ -64,16 +68,26 @@ func (a *absentLog) decide(s logState) {
 	// The floor lags behind the member, so the rest of the log may still serve it. The margin makes deletions rare.
 	fits := func(skipped int) bool { return s.bytesFrom(a.from+uint64(skipped)) <= limit-limit/8 }
 	a.from += uint64(sort.Search(int(s.last-a.from), fits))
-	a.shortfall = logTooLong
+	if a.from > s.lowest { // otherwise the members are only a moment behind
+		a.shortfall, a.givenUp = logTooLong, true
+	}
+}
+
+// isGivenUp reports whether the log may lack entries that an absent member has missed.
+func (a *absentLog) isGivenUp() bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.givenUp
 }
 
 // reviewAbsentLog decides how much log to keep, now that it is known whether a member is absent.
-func (r *Replica) reviewAbsentLog(absent bool) {
-	s := logState{absent: absent}
+func (r *Replica) reviewAbsentLog(absent bool, lowest uint64) {
+	s := logState{absent: absent, lowest: lowest}
 	if absent {
 		log := r.Host.Store.Log(uint32(r.ID))
 		s.first, s.last, _ = log.Bounds() // the compaction reports a failure
-		s.hasRoom, s.floor, s.shardBytes, s.bytesFrom = r.Host.Disk.HasRoom(), r.State.Floor(), r.State.DiskBytes(), log.DiskBytes
+		s.hasRoom = r.Host.Disk.HasRoomForAbsent()
+		s.floor, s.shardBytes, s.bytesFrom = r.State.Floor(), r.State.DiskBytes(), log.DiskBytes
 	}
 	r.absentLog.decide(s)
 }

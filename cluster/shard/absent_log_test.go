@@ -33,3 +33,14 @@ func TestAbsentLog(t *testing.T) {
 		}
 	}
 }
+
+func TestAMemberThatIsAMomentBehindCausesNoShortfall(t *testing.T) {
+	var a absentLog
+	a.decide(logState{
+		absent: true, hasRoom: true, floor: 100, first: 100, last: 500, lowest: 498,
+		shardBytes: 800 << 20, bytesFrom: func(index uint64) uint64 { return (501 - index) << 20 },
+	})
+	if a.from != 151 || a.shortfall != "" || a.isGivenUp() {
+		t.Errorf("the log is kept from %d, and the shortfall is %q", a.from, a.shortfall)
+	}
+}

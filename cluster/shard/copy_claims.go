@@ -18,8 +18,8 @@ import (
 // and any snapshot that it offers again is older than the copied state and costs nothing. The receiver judges its own
 // progress, and the replica that keeps the log its own disk.
 
-// CopyClaim is the response to CallCopy: the log that a replica needs in order to catch up. It is zero if the replica
-// has caught up.
+// CopyClaim is the response to CallCopy: the log that a replica needs in order to catch up. Only Stored is set if the
+// replica believes that it has caught up.
 type CopyClaim struct {
 	// From is the first entry that it needs, or 0 if it has caught up or has stalled.
 	From uint64 `json:"from,omitempty"`
@@ -27,6 +27,8 @@ type CopyClaim struct {
 	Copying bool `json:"copying,omitempty"`
 	// Behind means that it has not caught up, even if it claims nothing.
 	Behind bool `json:"behind,omitempty"`
+	// Stored is the last index of its log.
+	Stored uint64 `json:"stored,omitempty"`
 }
 
 // HandleCopy handles CallCopy.
@@ -44,6 +46,9 @@ func (t *Table) HandleCopy(body []byte) ([]byte, error) {
 			return claim, ErrUnavailable // it may be about to resume a copy
 		}
 		_, claim = r.observeCopy()
+		if g := r.Group(); g != nil && !r.LacksState() { // entries are of no use without the state
+			claim.Stored = g.LastIndex()
+		}
 		return claim, nil
 	})
 }
@@ -97,26 +102,11 @@ func (r *Replica) fetchClaim(ctx context.Context, member raft.ServerID) *CopyCla
 // keepForCopy reports whether another member is copying, and the disk has room to keep the whole log for it. It also
 // reviews the log for the members that are away or behind.
 func (r *Replica) keepForCopy(ctx context.Context) bool {
-	g := r.Group()
-	if g == nil {
+	if r.Group() == nil {
 		return true // the compactor asks again
 	}
-	members := g.Membership.Members().Servers
-	copying, absent := make([]bool, len(members)), make([]bool, len(members))
-	var asking sync.WaitGroup
-	for i, member := range members {
-		if string(member.ID) == r.Server {
-			continue
-		}
-		asking.Go(func() {
-			claim := r.fetchClaim(ctx, member.ID)
-			copying[i] = r.claims.update(r.Clock.Base.Now(), member.ID, claim)
-			absent[i] = claim == nil || claim.From > 0
-		})
-	}
-	asking.Wait()
-	r.reviewAbsentLog(slices.Contains(absent, true))
-	return slices.Contains(copying, true) && r.Host.Disk.HasRoom()
+	needs := r.reviewMembers(ctx, nil)
+	return slices.Contains(slices.Collect(maps.Values(needs)), needsSnapshotLog) && r.Host.Disk.HasRoom()
 }
 
 // keepLogFrom returns the lowest log index that a lagging member needs, or 0 if there is none. It ignores unreachable

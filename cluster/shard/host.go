@@ -191,6 +191,8 @@ type ClusterMap interface {
 	Split(id ShardID) PlannedSplit
 	// Merge returns the pending merge that will absorb the shard.
 	Merge(id ShardID) PlannedMerge
+	// MayReturn reports whether a server may run again. It is false once its node has been removed or wiped.
+	MayReturn(server string) bool
 	// Version returns the cluster version.
 	Version() int
 	// Leases reports whether all the servers honour read leases.
@@ -210,6 +212,8 @@ type Disk interface {
 	IsReadOnly() bool
 	// HasRoom reports whether there is enough disk space to keep old logs and files for a copy.
 	HasRoom() bool
+	// HasRoomForAbsent is like HasRoom, for the log of an absent member. It fails first, because a copy matters more.
+	HasRoomForAbsent() bool
 	// Hangs reports whether the disk has been stalled for some time.
 	Hangs() bool
 }
@@ -223,6 +227,7 @@ func (healthyDisk) CPUDelay() time.Duration               { return 0 }
 func (healthyDisk) WaitForLogSpace(context.Context) error { return nil }
 func (healthyDisk) IsReadOnly() bool                      { return false }
 func (healthyDisk) HasRoom() bool                         { return true }
+func (healthyDisk) HasRoomForAbsent() bool                { return true }
 func (healthyDisk) Hangs() bool                           { return false }
 
 // Background tracks the goroutines that the node waits for when it closes.

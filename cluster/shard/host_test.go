@@ -24,6 +24,7 @@ type standaloneEnv struct {
 func (*standaloneEnv) Version() int                         { return versions.Newest }
 func (*standaloneEnv) Replicas(ShardID) []placement.Replica { return nil }
 func (*standaloneEnv) Leader(ShardID) string                { return "" }
+func (*standaloneEnv) MayReturn(string) bool                { return true }
 func (*standaloneEnv) Others() []string                     { return nil }
 
 func (*standaloneEnv) Group(ShardID) (*transport.Group, error)          { return nil, nil }

@@ -114,7 +114,7 @@ func (r *Replica) checkTarget(ctx context.Context, to string) error {
 		return fmt.Errorf("%w: %s does not respond", ErrStep, server.Node)
 	}
 	has := r.AsLeader.Matches.In(r.Group().Term(), raft.ServerID(to))
-	if *claim != (CopyClaim{}) || has+CaughtUpBy < r.Group().LastIndex() {
+	if claim.Behind || has+CaughtUpBy < r.Group().LastIndex() {
 		return fmt.Errorf("%w: %s has not caught up", ErrStep, server.Node)
 	}
 	return nil

@@ -1,7 +1,7 @@
 package shard
 
-// TrimLog deletes the log below the garbage collection floor, which every replica has passed. It returns the errors of
-// the group's TrimBefore. The replica must have joined its group.
+// TrimLog deletes the log below the garbage collection floor, which every replica that can catch up from the log has
+// passed. It returns the errors of the group's TrimBefore. The replica must have joined its group.
 func (r *Replica) TrimLog() error {
 	// Close waits for the trim, which must not reach the log of a replica that replaces this one.
 	r.life.RLock()

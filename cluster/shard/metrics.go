@@ -94,6 +94,27 @@ func (c *Metrics) AddPeer(node string) {
 	c.detours.WithLabelValues(node)
 }
 
+// RemovePeer deletes the series of a node that has been removed.
+func (c *Metrics) RemovePeer(node string) {
+	c.withdrawn.DeleteLabelValues(node)
+	c.detours.DeleteLabelValues(node)
+}
+
+// RemoveMergedShards deletes the series of the shards that a merge has ended. Their IDs are never used again.
+func (c *Metrics) RemoveMergedShards(t *Table) {
+	for _, s := range t.Retired() {
+		if s.Local() != nil {
+			continue
+		}
+		label := strconv.Itoa(int(s.ID))
+		for _, series := range []*prometheus.MetricVec{
+			c.fsync.MetricVec, c.apply.MetricVec, c.proof.MetricVec, c.pack.MetricVec, c.elected.MetricVec, c.pulledBytes.MetricVec,
+		} {
+			series.DeleteLabelValues(label)
+		}
+	}
+}
+
 // NoteDetour records that the request of ctx has gone around a server, or the link to it.
 func (h *Host) NoteDetour(ctx context.Context, server string) {
 	if avoided, err := placement.ParseServer(server); err == nil {

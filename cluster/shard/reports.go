@@ -5,8 +5,6 @@ import (
 	"math"
 	"sync"
 	"time"
-
-	"github.com/hashicorp/raft"
 )
 
 // origins counts a shard's writes by data centre, with exponential decay.
@@ -90,21 +88,17 @@ func (r *reports) CaughtUp(server string) bool {
 	return known && latest.visible > 0 && latest.lacks <= maxPromotionLag
 }
 
-// Least returns the lowest visible index of the servers other than self. It returns false unless all have reported
-// since the given time.
-func (r *reports) Least(servers []raft.Server, self string, since time.Time) (visible uint64, all bool) {
+// IsCurrent reports whether the server's last report had everything that was visible at the leader.
+func (r *reports) IsCurrent(server string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	visible = math.MaxUint64
-	for _, s := range servers {
-		if string(s.ID) == self {
-			continue
-		}
-		has, known := r.of[string(s.ID)]
-		if !known || has.at.Before(since) {
-			return 0, false
-		}
-		visible = min(visible, has.visible)
-	}
-	return visible, true
+	latest, known := r.of[server]
+	return known && latest.lacks == 0
+}
+
+// last returns the visible index that a server last reported, and when. Both are zero if it has reported none.
+func (r *reports) last(server string) (visible uint64, at time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.of[server].visible, r.of[server].at
 }

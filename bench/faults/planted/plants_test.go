@@ -445,7 +445,7 @@ func plants() []plant {
 		{
 			name: "a voter without its state counts as caught up", splits: true, shards: 2,
 			edits: []edit{
-				{"cluster/shard/leadership.go", "*claim != (CopyClaim{}) || ", ""},
+				{"cluster/shard/leadership.go", "claim.Behind || ", ""},
 				{"cluster/watchdog.go", "cause = health.Copying", "continue"},
 			},
 			pkg: "./cluster", test: "^TestVoterWithoutStateIsBehind$",
