@@ -299,6 +299,9 @@ func (v validation) checkVaccine() {
 		codings, seen := v.get(name, "coding"), map[string]int{}
 		for _, coding := range codings.value.List() {
 			system := coding.Get("system").Str()
+			if system == snomed { // the national service validates only the first of these, as concept does
+				continue
+			}
 			if seen[system]++; seen[system] == 2 && len(*v.faults) < maxFaults {
 				codings.where("system", fhir.Truncate(system)).fault("must be unique")
 			}

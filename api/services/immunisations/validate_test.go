@@ -96,6 +96,7 @@ func TestValidation(t *testing.T) {
 		{dose + "=1.5", "protocolApplied[0].doseNumberPositiveInt must be a positive integer"},
 		{"protocolApplied", "protocolApplied[0].targetDisease is a mandatory field"},
 		{`site={"coding":[{"system":"s"},{"system":"s"}]}`, "site.coding[?(@.system=='s')] must be unique"},
+		{`route={"coding":[{"system":"http://snomed.info/sct","code":"78421000"},{"system":"s"},{"system":"http://snomed.info/sct"},{"system":"s"}]}`, "route.coding[?(@.system=='s')] must be unique"},
 		{`doseQuantity={"value":"0.5"} ; meta=1`, "doseQuantity.value must be a number; meta must be an object"},
 		{`vaccineCode.coding.0.system="http://snomed.info/sct"`, "vaccineCode" + coded + " is not a valid snomed code"},
 		{`extension.0.valueCodeableConcept.coding.0.code="822851000000103"`, "extension[?(@.url=='" + procedureURL + "')].valueCodeableConcept" + coded + " is not a valid snomed code"},
