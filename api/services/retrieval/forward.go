@@ -48,10 +48,11 @@ func newForwarder(c Config, log *slog.Logger) *forwarder {
 	if c.Dial == nil {
 		c.Dial = (&dial.Dialer{Timeout: connectTimeout}).DialContext
 	}
+	secure := &tlsDialer{Config: c, chosen: map[string]versionChoice{}}
 	var protocols http.Protocols
 	protocols.SetHTTP1(true)
 	return &forwarder{inFlight: map[string]int{}, failures: failureLog{log: log}, transport: &http.Transport{
-		DialContext: c.dial, DialTLSContext: c.dialTLS, Protocols: &protocols,
+		DialContext: c.dial, DialTLSContext: secure.dialTLS, Protocols: &protocols,
 		MaxIdleConns: 1024, MaxIdleConnsPerHost: defaultConcurrency, IdleConnTimeout: idleTimeout,
 		DisableCompression: true, MaxResponseHeaderBytes: 64 << 10,
 	}}
