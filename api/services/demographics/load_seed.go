@@ -54,6 +54,8 @@ type Seed struct {
 	security people.Security
 	// If set, noted is the state of the seed's number before its merge was recorded along the chain.
 	noted *UnrecordedMergeError
+	// If set, separation has the version of the survivor that the seed's number leaves.
+	separation *separationError
 	// ownID is the source ID of a patient with a derived test number.
 	ownID string
 	// If set, mergedSecurity holds what the patient inherits from the numbers merged into this one.

@@ -10,8 +10,8 @@ import (
 )
 
 // LoadMerged loads a seed, together with the steps that it needs in other shards: recording a merge along its chain,
-// and reading the merged numbers before creating a patient, lowering a restriction or ending a death. load must run
-// Merge on *s, and update runs the other transactions.
+// reading the survivor that a number leaves, and reading the merged numbers before creating a patient, lowering a
+// restriction or ending a death. load must run Merge on *s, and update runs the other transactions.
 //
 // It restarts after a concurrent merge of the same numbers. Merges that would form a cycle could restart each other
 // indefinitely, so a merge into a lower number, which every cycle contains, gives up first.
@@ -22,6 +22,13 @@ func (s *Seed) LoadMerged(load func() error, update func(record.Subject, txn.Fun
 	}
 	for range tries {
 		err := load()
+		if separation, ok := errors.AsType[*separationError](err); ok {
+			if err := separation.readSurvivor(update); err != nil {
+				return err
+			}
+			s.separation = separation
+			continue
+		}
 		var unasked *MergedSecurityError
 		if errors.As(err, &unasked) {
 			// Find the strictest confidentiality, and a death, of the numbers merged into this one.
