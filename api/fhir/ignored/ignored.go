@@ -96,6 +96,15 @@ func isBlank(v *fhir.Value) bool {
 	return v.Kind == fhir.KindNull || strings.TrimSpace(v.Text) == ""
 }
 
+// Parameter returns the name of a search parameter, which the client chose, in a form that [Warn] can send.
+func Parameter(name string) string {
+	base, modifier, modified := strings.Cut(name, ":")
+	if !modified {
+		return safeName(name)
+	}
+	return safeName(base) + ":" + safeName(modifier)
+}
+
 // safeName shortens the name of a field, which the client chose, and replaces the characters that no FHIR name has.
 func safeName(name string) string {
 	return strings.Map(func(r rune) rune {

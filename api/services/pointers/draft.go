@@ -33,6 +33,9 @@ type Draft struct {
 	relations      []relation
 	// merged holds the targets of relatesTo that are under another of the patient's NHS numbers.
 	merged map[ID]mergedTarget
+	// yields means that the draft is not stored if it has a successor. hasMergedSuccessor reports one under another of
+	// the patient's NHS numbers, and isOutdated that the placement has found one.
+	yields, hasMergedSuccessor, isOutdated bool
 }
 
 // relation is an entry of relatesTo.
@@ -66,6 +69,7 @@ func ParseUpsert(body []byte, q Requester) (Draft, error) {
 	if d.ID.Producer() != q.Organisation() {
 		return Draft{}, badRequest("The id of the provided DocumentReference does not include the expected ODS code for this organisation")
 	}
+	d.yields = document.Get("status").Str() == "current"
 	return d, d.admit(q)
 }
 

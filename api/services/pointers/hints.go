@@ -37,6 +37,9 @@ func (d Draft) hint() *prefetch.Hint {
 		}
 	}
 	h := hintFor(ids...)
+	if d.yields {
+		h.Selection = d.successors().selection()
+	}
 	if len(d.relations) > 0 {
 		h.Keys = append(h.Keys, ordering.Key(""))
 	}

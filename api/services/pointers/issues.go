@@ -184,6 +184,9 @@ func (r result) response(id ID) fhir.Response {
 	return resp
 }
 
+// idInUse returns the error for an ID that has a pointer. The national service gives no diagnostics.
+func idInUse() *RequestError { return reject(409, "conflict", CodeDuplicateRejected, "") }
+
 // needsGrant adds the detail that the requester lacks a grant. types must not come from a stored pointer, whose type is
 // a fact about the patient.
 func (r *RequestError) needsGrant(q Requester, types string) *RequestError {

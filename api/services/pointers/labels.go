@@ -91,8 +91,8 @@ func (q Requester) wanted(a Audience) (w wanted) {
 // wanted returns the labels of the pointers that can match.
 func (s Search) wanted() wanted {
 	w := s.requester.wanted(s.audience)
-	if s.filter != "" {
-		w.types = labelsOf(s.filter)
+	if s.types != nil {
+		w.types = labelsOf(s.types...)
 	}
 	if s.custodian != "" && s.audience != Producer {
 		w.custodians = labelsOf(s.custodian)

@@ -9,6 +9,7 @@ import (
 	"strconv"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/ignored"
 	"vertebra/api/framework/paging"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
@@ -30,7 +31,7 @@ func (s server) findPage(ctx context.Context, c service.Call, search Search) (fh
 		base = s.env.Server.BaseURL() + producerPrefix
 	}
 	list := paging.List{
-		Name:    []string{"SearchPointers", strconv.Itoa(int(search.audience)), string(search.Person), search.custodian, search.filter},
+		Name:    []string{"SearchPointers", strconv.Itoa(int(search.audience)), string(search.Person), search.custodian, search.typeList()},
 		Invalid: reject(400, "invalid", CodeInvalidParameter, paramPage+" must come from a next link", paramPage),
 	}
 	if search.categories != "" { // other cursors stay valid on nodes of earlier releases
@@ -57,7 +58,7 @@ func (s server) findPage(ctx context.Context, c service.Call, search Search) (fh
 		token, err = s.env.Pager.Seal(ctx, list, paging.Cursor{Position: w.Last()})
 		bundle.Links = []fhir.Link{{Relation: "next", URL: base + "/DocumentReference?" + search.pageQuery(token).Encode()}}
 	}
-	return fhir.Response{Status: 200, Body: bundle.JSON()}, err
+	return ignored.Warn(fhir.Response{Status: 200, Body: bundle.JSON()}, search.ignored), err
 }
 
 // pageQuery returns the parameters that repeat the search from a cursor.
@@ -67,8 +68,8 @@ func (s Search) pageQuery(token string) url.Values {
 	if s.custodian != "" {
 		query.Set(paramCustodian, odsSystem+"|"+s.custodian)
 	}
-	if s.filter != "" {
-		query.Set(paramType, s.filter)
+	if s.types != nil {
+		query.Set(paramType, s.typeList())
 	}
 	if s.categories != "" {
 		query.Set(paramCategory, s.categories)

@@ -15,7 +15,7 @@ import (
 //
 // It adds two things to an alias.Placement. If the client chose the ID, the relatesTo targets are checked first, so
 // that an invalid request reserves no ID. If the patient lacks a target, extra steps find out whether another patient
-// has it.
+// has it. A draft that has a successor only deletes its targets.
 type Placement struct {
 	procedureResult
 	draft     Draft
@@ -43,6 +43,7 @@ const (
 	phaseCheck
 	phaseLook
 	phaseFind
+	phaseDiscard
 )
 
 // NewPlacement returns the procedure that creates a draft's pointer. A zero request disables deduplication. random is
@@ -83,11 +84,16 @@ func (p *Placement) Next(now time.Time) (Step, bool) {
 		return Step{Subject: AliasSubject(p.pendingTarget), Func: p.locateTarget}, true
 	case p.phase == phaseFind:
 		return Step{Subject: p.found, Func: p.find}, true
+	case p.phase == phaseDiscard:
+		return Step{Subject: p.draft.Person, Request: p.request, Func: p.discard}, true
 	}
 	return p.inner.Next(now)
 }
 
 func (p *Placement) check(tx *txn.Tx) (err error) {
+	if err := p.draft.rejectOutdated(tx.Untracked()); err != nil {
+		return err
+	}
 	_, err = p.draft.targets(tx, p.requester, p.known)
 	return err
 }
@@ -103,8 +109,8 @@ func (p *Placement) find(tx *txn.Tx) (err error) {
 	return err
 }
 
-// place writes the pointer. The alias.Placement adds the precondition that it is new.
-func (p *Placement) place(tx *txn.Tx, n alias.Name, attempt alias.Attempt) (err error) {
+// removeTargets checks the precondition and the targets, and deletes those that the draft replaces.
+func (p *Placement) removeTargets(tx *txn.Tx) (err error) {
 	if p.precondition != nil {
 		if err := p.precondition(tx); err != nil {
 			return err
@@ -114,13 +120,35 @@ func (p *Placement) place(tx *txn.Tx, n alias.Name, attempt alias.Attempt) (err 
 	if err != nil {
 		return err
 	}
-	id := ID(n.ID)
-	tx.SetOutcome(p.request, outcome(p.targets.result(), p.draft.Person, id))
 	for _, target := range p.targets.replaced {
 		if err := remove(tx, target); err != nil {
 			return err
 		}
 	}
+	return nil
+}
+
+// discard is the transaction of a draft that has a successor. Its targets may have been replaced already.
+func (p *Placement) discard(tx *txn.Tx) error {
+	if err := p.removeTargets(tx); err != nil {
+		return err
+	}
+	o := outcome(p.targets.result(), p.draft.Person, p.draft.ID)
+	o.Version = notStored
+	tx.SetOutcome(p.request, o)
+	return nil
+}
+
+// place writes the pointer. The alias.Placement adds the precondition that it is new.
+func (p *Placement) place(tx *txn.Tx, n alias.Name, attempt alias.Attempt) error {
+	if err := p.draft.rejectOutdated(tx.Untracked()); err != nil {
+		return err
+	}
+	if err := p.removeTargets(tx); err != nil {
+		return err
+	}
+	id := ID(n.ID)
+	tx.SetOutcome(p.request, outcome(p.targets.result(), p.draft.Person, id))
 	d := p.draft
 	a := attributes{attempt: attempt, created: p.begun, organisation: d.custodian, category: d.category, kind: d.kind}
 	tx.BlindWrite(a.write(record.Write{
@@ -138,6 +166,12 @@ func (p *Placement) OnResult(replay *record.Outcome, err error) {
 		p.cleanup.OnResult(replay, err)
 	case errors.As(err, &unknown):
 		p.resume, p.phase, p.pendingTarget = p.phase, phaseLook, unknown.id
+	case errors.Is(err, errOutdated):
+		if p.phase == phaseMake { // release the ID
+			p.inner.OnResult(nil, err)
+			p.cleanup.Add(p.inner)
+		}
+		p.phase, p.draft.isOutdated = phaseDiscard, true
 	case p.phase == phaseMake:
 		p.inner.OnResult(replay, err)
 		if p.inner.Ended() {
@@ -158,6 +192,9 @@ func (p *Placement) OnResult(replay *record.Outcome, err error) {
 			}
 		case phaseFind:
 			p.phase = p.resume
+		case phaseDiscard:
+			p.end(warnNotStored(p.targets.result().response(p.draft.ID)), nil)
+			p.cleanTargets(p.draft.ID)
 		}
 	}
 }
@@ -169,24 +206,28 @@ func (p *Placement) finish(replay *record.Outcome, err error) {
 	case replay != nil:
 		p.end(replayed(replay))
 	case errors.As(err, &p.taken):
-		// The national service gives no diagnostics here.
-		p.end(fhir.Response{}, reject(409, "conflict", CodeDuplicateRejected, ""))
+		p.end(fhir.Response{}, idInUse())
 	case err != nil:
 		p.end(fhir.Response{}, err)
 	default:
 		id := ID(p.inner.Name().ID)
 		p.end(p.targets.result().response(id), nil)
-		for _, target := range p.targets.replaced {
-			if old := ID(target.record.Key.Rest); !old.name().InSlotOf(p.draft.Person) {
-				p.cleanup.Add(alias.NewRemoval(old.name(), target.alias()))
-			}
+		p.cleanTargets(id)
+	}
+}
+
+// cleanTargets schedules what remains to be done for the targets of the pointer id.
+func (p *Placement) cleanTargets(id ID) {
+	for _, target := range p.targets.replaced {
+		if old := ID(target.record.Key.Rest); !old.name().InSlotOf(p.draft.Person) {
+			p.cleanup.Add(alias.NewRemoval(old.name(), target.alias()))
 		}
-		for _, old := range p.targets.elsewhere {
-			// Only supersede-ignore-delete-fail allows another patient's pointer as a target. Its deletion is a
-			// separate transaction, which may fail.
-			if old != id {
-				p.cleanup.Add(NewDeletion(old, record.RequestID{}))
-			}
+	}
+	for _, old := range p.targets.elsewhere {
+		// Only supersede-ignore-delete-fail allows another patient's pointer as a target. Its deletion is a
+		// separate transaction, which may fail.
+		if old != id {
+			p.cleanup.Add(NewDeletion(old, record.RequestID{}))
 		}
 	}
 }

@@ -2,6 +2,7 @@ package pointers
 
 import (
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/validate"
 	"vertebra/api/framework/alias"
 	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
@@ -27,7 +28,18 @@ func replayed(o *record.Outcome) (fhir.Response, error) {
 	if len(o.Note) == 0 {
 		return fhir.Response{}, txn.ErrCorrupt
 	}
-	return result(o.Note[0]).response(ID(o.Note[1:])), nil
+	resp := result(o.Note[0]).response(ID(o.Note[1:]))
+	if o.Version == notStored {
+		resp = warnNotStored(resp)
+	}
+	return resp, nil
+}
+
+// notStored is the Version in the outcome of a request whose pointer has a successor. Other outcomes have none.
+const notStored = 1
+
+func warnNotStored(resp fhir.Response) fhir.Response {
+	return validate.Warn(resp, validate.NotStored("a pointer that replaces this one stays current"))
 }
 
 // procedureResult holds a procedure's result, and the cleanup steps that the result does not depend on.

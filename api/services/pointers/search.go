@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/ignored"
 	"vertebra/storage/record"
 )
 
@@ -42,7 +43,7 @@ func (s Search) Response(found SearchResults, links string) fhir.Response {
 		return cmp.Or(strings.Compare(a.category, b.category), strings.Compare(a.kind, b.kind),
 			a.created.Compare(b.created), strings.Compare(a.record.Key.Rest, b.record.Key.Rest))
 	})
-	return fhir.Response{Status: 200, Body: s.bundle(found.pointers, links)}
+	return ignored.Warn(fhir.Response{Status: 200, Body: s.bundle(found.pointers, links)}, s.ignored)
 }
 
 // linkEscaper escapes a client's text in the self link, where the national service leaves bars and commas as they are.
@@ -86,7 +87,7 @@ func (s Search) pointers(r record.Reader, under record.Subject, found []storedPo
 // matches reports whether the pointer matches and the requester may see it.
 func (s Search) matches(p storedPointer) bool {
 	switch {
-	case !s.requester.allowsType(p.kind), s.filter != "" && s.filter != p.kind, !s.allowsCategory(p.category):
+	case !s.requester.allowsType(p.kind), s.types != nil && !slices.Contains(s.types, p.kind), !s.allowsCategory(p.category):
 		return false
 	case s.audience == Producer:
 		return p.organisation == s.requester.Organisation()
@@ -119,8 +120,8 @@ func (s Search) bundle(found []storedPointer, baseURL string) []byte {
 		if s.custodian != "" {
 			url += "&" + paramCustodian + "=" + odsSystem + "|" + s.custodian
 		}
-		if s.filter != "" {
-			url += "&" + paramType + "=" + s.filter
+		if s.types != nil {
+			url += "&" + paramType + "=" + s.typeList()
 		}
 		if s.categories != "" {
 			url += "&" + paramCategory + "=" + linkEscaper.Replace(s.categories)

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/ignored"
 	fhirparams "vertebra/api/fhir/params"
 	"vertebra/api/framework/paging"
 	"vertebra/storage/record"
@@ -44,8 +45,8 @@ type Search struct {
 	audience Audience
 	// If set, custodian limits the search to one ODS code.
 	custodian string
-	// If set, filter limits the search to one type.
-	filter string
+	// If set, types limits the search to those that it lists.
+	types []string
 	// If set, categories limits the search to those that it lists, separated by commas.
 	categories string
 	// countOnly is set if the response has only the total.
@@ -54,6 +55,8 @@ type Search struct {
 	// If set, count is the page size for a result that is too large, and pageToken the cursor.
 	count     int
 	pageToken string
+	// ignored lists the parameters that were dropped, or that a later value overrode.
+	ignored []string
 	// If set, reserve counts a pointer against the memory budget.
 	reserve func(bytes int) error
 }
@@ -62,8 +65,8 @@ type Search struct {
 func ParseSearch(a Audience, parameters map[string][]string, q Requester) (Search, error) {
 	p := &params{audience: a, values: map[string]string{}}
 	for name, values := range parameters {
-		if len(values) > 0 {
-			p.values[name] = values[len(values)-1]
+		for _, value := range values {
+			p.set(name, value)
 		}
 	}
 	return p.search(q)
@@ -86,7 +89,7 @@ func ParseSearchBody(a Audience, body []byte, q Requester) (Search, error) {
 		switch {
 		case member.Value.Kind == fhir.KindNull:
 		case member.Value.Kind == fhir.KindString || !p.known(member.Name) || member.Name == paging.CountParameter:
-			p.values[member.Name] = member.Value.Text
+			p.set(member.Name, member.Value.Text)
 		default:
 			p.mistyped = append(p.mistyped, member.Name)
 		}
@@ -101,8 +104,56 @@ type params struct {
 	values   map[string]string
 	// mistyped lists the body's fields that are not strings.
 	mistyped []string
-	issues   []*fhir.Issue
+	// overridden holds the parameters that had several values.
+	overridden map[string]bool
+	issues     []*fhir.Issue
 }
+
+// set gives a parameter a value, which overrides any earlier one.
+func (p *params) set(name, value string) {
+	if earlier, repeated := p.values[name]; repeated && earlier != value {
+		if p.overridden == nil {
+			p.overridden = map[string]bool{}
+		}
+		p.overridden[name] = true
+	}
+	p.values[name] = value
+}
+
+// ignoredBy returns the sorted names of the parameters that have a value which the search does not act on.
+func (p *params) ignoredBy(s Search) (names []string) {
+	for name, value := range p.values {
+		dropped := !p.known(name)
+		switch name {
+		case paramSummary:
+			dropped = dropped || value != "count"
+		case paramPage, paging.CountParameter:
+			dropped = s.count == 0
+		}
+		if dropped || p.overridden[name] {
+			names = append(names, ignored.Parameter(name))
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// parseTypes parses a list of types, separated by commas. It reports false unless the requester has been granted each.
+func (q Requester) parseTypes(list string) (types []string, granted bool) {
+	for kind := range strings.SplitSeq(list, ",") {
+		kind = strings.TrimSpace(kind)
+		if !q.allowsType(kind) {
+			return nil, false
+		}
+		if !slices.Contains(types, kind) {
+			types = append(types, kind)
+		}
+	}
+	return types, true
+}
+
+// typeList returns the value of the parameter type, or "".
+func (s Search) typeList() string { return strings.Join(s.types, ",") }
 
 // known reports whether the audience supports a parameter.
 func (p *params) known(name string) bool {
@@ -161,11 +212,11 @@ func (p *params) search(q Requester) (Search, error) {
 		}
 		return Search{}, reject(400, "invalid", code, text, paramSubject)
 	}
-	if kind, asked := p.values[paramType]; asked && p.audience != Count {
-		if !q.allowsType(kind) {
+	if list, asked := p.values[paramType]; asked && p.audience != Count {
+		var granted bool
+		if s.types, granted = q.parseTypes(list); !granted {
 			return Search{}, p.badType()
 		}
-		s.filter = kind
 	}
 	if p.audience != Count {
 		s.categories = p.values[paramCategory]
@@ -174,6 +225,7 @@ func (p *params) search(q Requester) (Search, error) {
 	if n, err := strconv.Atoi(p.values[paging.CountParameter]); err == nil && n > 0 && !s.countOnly {
 		s.count, s.pageToken = min(n, maxPageCount), p.values[paramPage]
 	}
+	s.ignored = p.ignoredBy(s)
 	return s, nil
 }
 

@@ -61,7 +61,7 @@ func (s *producer) place(ctx context.Context, name string, parse func([]byte, Re
 		if err != nil {
 			return fhir.Response{}, err
 		}
-		if err := service.RejectInvalidated(ctx, s.env.Store, fhir.Number(draft.Person), numberInvalidated()); err != nil {
+		if draft, err = draft.checkNumbers(ctx, s.env.Store); err != nil {
 			return fhir.Response{}, err
 		}
 		var cond *condition

@@ -10,6 +10,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"vertebra/api/fhir/validate"
 	"vertebra/api/framework/alias"
 	"vertebra/api/services/pointers"
 	"vertebra/lab/property"
@@ -243,8 +244,11 @@ func (s *simulation) look() {
 
 // judge checks that a response was true at some moment during its request.
 func (s *simulation) judge(c *client) {
-	_, err := c.procedure.Response()
+	resp, err := c.procedure.Response()
 	responded := "done"
+	if resp.Header[validate.WarningHeader] != "" {
+		responded = "not stored"
+	}
 	var refusal *pointers.RequestError
 	switch {
 	case errors.As(err, &refusal):
@@ -272,6 +276,8 @@ func (s *simulation) judge(c *client) {
 		good = existed
 	case "delete NO_RECORD_FOUND", "supersede The relatesTo target document does not exist":
 		good = missing
+	case "upsert not stored":
+		good = slices.ContainsFunc(s.clients, func(other *client) bool { return other.name == "supersede" && other.person == c.person })
 	case "supersede done", "supersede The relatesTo target document NHS number does not match the NHS number in the request":
 		good = true // covered by TestSupersede
 	}
@@ -284,6 +290,11 @@ func (s *simulation) judge(c *client) {
 func (s *simulation) repair() {
 	s.now = s.now.Add(alias.Hold + time.Second)
 	before := len(s.pointers())
+	for key := range s.Records { // a successor would keep the ID from being used again
+		if key.Table == record.Pointers && key.Rest != string(s.id) {
+			s.call(s.T, producing("Y05868", "DELETE", "/DocumentReference/"+key.Rest, ""))
+		}
+	}
 	put := s.call(s.T, producing("Y05868", "PUT", "/DocumentReference", pointer(s.T, "Y05868", string(s.id), grace)))
 	if want := 201 + 208*before; put.status != want {
 		s.Fatalf("repaired by PUT: %d, want %d: %s", put.status, want, put.text)

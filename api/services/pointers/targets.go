@@ -41,6 +41,7 @@ func (d Draft) targets(r record.Reader, q Requester, known map[ID]bool) (t targe
 		switch {
 		case related.code != "replaces":
 		case !found && d.merged[id].kind != "": // a supersedeStep deletes it
+		case !found && !q.IgnoreMissing:
 		case !found:
 			t.elsewhere = append(t.elsewhere, id)
 		case !slices.ContainsFunc(t.replaced, func(p storedPointer) bool { return p.record.Key.Rest == string(id) }):
@@ -78,12 +79,23 @@ func (d Draft) target(r record.Reader, id ID, q Requester, at string, known map[
 	if !found {
 		kind = d.merged[id].kind
 	}
+	if kind == "" && d.yields {
+		// A queue that is sent again names targets that are gone, and must get the same responses as if they were not.
+		own, inUse, err := load(r, d.Person, d.ID)
+		if err != nil {
+			return p, false, err
+		}
+		if inUse && own.names(id, "") {
+			return p, false, idInUse()
+		}
+	}
 	switch {
 	case kind == d.kind:
 	case kind != "":
 		return p, false, badRequest("The relatesTo target document type does not match the type in the request", at)
 	case !looked:
 		return p, false, &unknownTargetError{id}
+	case d.isOutdated && !elsewhere: // an earlier sending has replaced it
 	case elsewhere:
 		return p, false, badRequest("The relatesTo target document NHS number does not match the NHS number in the request", at)
 	default:
