@@ -297,7 +297,7 @@ func (m *loadClient) drawOrder(ctx context.Context) (operation, error) {
 		if err != nil {
 			return operation{}, err
 		}
-		p.Number = string(patient.Number)
+		p.Number, p.Born = string(patient.Number), patient.BirthDate
 	}
 	order, err := p.Order(s.signer, time.Now())
 	o := m.message(http.MethodPost, prescribing.MessagePath, order, nil, func(a patientResponse) {

@@ -135,7 +135,7 @@ func (m *loadClient) drawVaccinations(context.Context) (operation, error) {
 
 func (m *loadClient) drawVaccinate(ctx context.Context) (operation, error) {
 	p, err := m.ownedPatient(ctx, forVaccinations)
-	v := care.Vaccination{Number: string(p.Number), Identifier: uuid.NewString(), Nth: m.rng.IntN(care.VaccinationsEach)}
+	v := care.Vaccination{Number: string(p.Number), Born: p.BirthDate, Identifier: uuid.NewString(), Nth: m.rng.IntN(care.VaccinationsEach)}
 	return m.checkedRequest(v.Record(), func(a patientResponse) bool { return a.location != "" }, func(a patientResponse) {
 		m.open.vaccination, m.open.vaccinationID, m.open.corrected = v, path.Base(a.location), false
 	}), err

@@ -267,7 +267,7 @@ func (p population) prescription(i int) (_ prescribing.Prescription, ok bool) {
 	patient := p.person(i)
 	// The seed is inverted to keep the IDs apart from those of "bench prescriptions".
 	prescription := prescribing.Series{Seed: ^p.generator.Seed(), Patients: 1, Pharmacies: 1000}.At(i)
-	prescription.Number = string(patient.Number)
+	prescription.Number, prescription.Born = string(patient.Number), patient.BirthDate
 	return prescription, isUnrestricted(patient) && !isDeceased(patient)
 }
 
@@ -311,7 +311,7 @@ func (p Preparation) tryPrescription(ctx context.Context, from, to int) error {
 	trial := prescribing.Series{Seed: rand.Uint64(), Patients: 1, Pharmacies: 1}.At(0)
 	for i := from; i < to; i++ {
 		if prepared, ok := patients.prescription(i); ok {
-			trial.Number = prepared.Number
+			trial.Number, trial.Born = prepared.Number, prepared.Born
 			return session.dispense(ctx, trial, signer)
 		}
 	}

@@ -17,6 +17,8 @@ const vaccinationsPath = "/immunisation-fhir-api/FHIR/R4/Immunization"
 // Vaccination is one dose of a person.
 type Vaccination struct {
 	Number string
+	// Born is the birth date of the number's owner. It may be empty if the owner is called Ada.
+	Born string
 	// Identifier is the supplier's unique id for the dose.
 	Identifier string
 	// Nth gives the vaccine and the day.
@@ -43,13 +45,13 @@ const VaccinationsEach = 10
 // AppendVaccinations appends the lines that load the first doses of a person.
 func AppendVaccinations(dst []byte, p people.Person, doses int) []byte {
 	for nth := 0; nth < doses && p.Live; nth++ {
-		dst = append(Vaccination{Number: string(p.Number), Identifier: fmt.Sprint(p.Number, "-", nth), Nth: nth}.append(dst, "", 1), '\n')
+		dst = append(Vaccination{Number: string(p.Number), Born: p.BirthDate, Identifier: fmt.Sprint(p.Number, "-", nth), Nth: nth}.append(dst, "", 1), '\n')
 	}
 	return dst
 }
 
-// append appends the Immunization. Only the NHS number of the contained Patient varies, because the service does not
-// compare the other details with the record.
+// append appends the Immunization. Only the NHS number and the birth date of the contained Patient vary, which is enough
+// for the service to match it with the record.
 func (v Vaccination) append(dst []byte, id string, dose int) []byte {
 	vaccines := [...]struct{ procedure, disease, product string }{{"822851000000102", "6142004", "34680411000001107"}, {"1324681000000101", "840539006", "39114911000001105"}}
 	vaccine, day := vaccines[v.Nth%len(vaccines)], fmt.Sprintf("%d-10-%02d", 2025-v.Nth/2%20, 1+v.Nth%28)
@@ -57,7 +59,7 @@ func (v Vaccination) append(dst []byte, id string, dose int) []byte {
 		id = fmt.Sprintf(`"id":%q,`, id)
 	}
 	return fmt.Appendf(dst, `{"resourceType":"Immunization",%s"contained":[{"resourceType":"Patient","id":"pat","identifier":[{"system":%q,"value":%q}],`+
-		`"name":[{"family":"Bench","given":["Ada"]}],"gender":"unknown","birthDate":"1980-01-01","address":[{"postalCode":"LS1 4AP"}]}],`+
+		`"name":[{"family":"Bench","given":["Ada"]}],"gender":"unknown","birthDate":"`+cmp.Or(v.Born, "1980-01-01")+`","address":[{"postalCode":"LS1 4AP"}]}],`+
 		`"extension":[{"url":"https://fhir.hl7.org.uk/StructureDefinition/Extension-UKCore-VaccinationProcedure","valueCodeableConcept":{"coding":[{"system":"http://snomed.info/sct","code":%q}]}}],`+
 		`"identifier":[{"system":"https://bench.example/vaccinations","value":%q}],"status":"completed",`+
 		`"vaccineCode":{"coding":[{"system":"http://snomed.info/sct","code":%[12]q}]},"patient":{"reference":"#pat"},`+

@@ -67,8 +67,8 @@ type run struct {
 	Settings
 	client *call.Client
 	out    io.Writer
-	// listed holds the NHS numbers that a recall may disclose.
-	listed []string
+	// listed holds the patients that a recall may disclose.
+	listed []recipient
 	wrong  atomic.Int64
 }
 
@@ -109,7 +109,7 @@ func (r *run) scan() (usual, large []lot) {
 			if gjson.GetBytes(p.Resource, "meta.security.0.code").Str == "V" {
 				hidden[string(p.Number)] = true
 			} else {
-				r.listed = append(r.listed, string(p.Number))
+				r.listed = append(r.listed, recipient{string(p.Number), p.BirthDate})
 			}
 		}
 	}
@@ -324,7 +324,8 @@ func (r *run) write(ctx context.Context, began time.Time, next *atomic.Int64, wr
 		if !pacing.Sleep(ctx, time.Until(began.Add(due))) {
 			return ctx.Err()
 		}
-		v := care.Vaccination{Number: r.listed[(r.Nonce/1000+uint64(nth)*7919)%uint64(len(r.listed))],
+		to := r.listed[(r.Nonce/1000+uint64(nth)*7919)%uint64(len(r.listed))]
+		v := care.Vaccination{Number: to.number, Born: to.born,
 			Identifier: fmt.Sprint("recall-", r.Nonce, "-", nth), Lot: fmt.Sprint("N", r.Nonce, "X", nth/largestPage)}
 		sent := time.Now()
 		a, err := r.client.Send(ctx, r.HTTP, v.Record())
@@ -345,3 +346,6 @@ func (r *run) write(ctx context.Context, began time.Time, next *atomic.Int64, wr
 		written.mu.Unlock()
 	}
 }
+
+// recipient is a patient who can be given a dose.
+type recipient struct{ number, born string }
