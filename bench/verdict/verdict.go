@@ -17,6 +17,10 @@ const (
 	Faster     Verdict = "faster"
 	Slower     Verdict = "slower"
 	CannotTell Verdict = "cannot tell"
+	// Fails means that the new run has failed or incorrect operations that the old one lacks, whatever its speed.
+	Fails Verdict = "fails"
+	// NotComparable means that the runs did different work.
+	NotComparable Verdict = "not comparable"
 )
 
 // Rule defines when a difference is significant.
@@ -80,6 +84,10 @@ func Compare(old, new outcome.Run, r Rule) Comparison {
 			doubts = append(doubts, fmt.Sprintf("the runs differ in %s %v and %v", s.what, s.old, s.new))
 		}
 	}
+	// Comparing two sizes of cluster or population is a fair question, so those stay doubts.
+	if a.Workload != b.Workload || a.Client != b.Client || a.Rate != b.Rate {
+		return Comparison{Rule: r, Verdict: NotComparable, Warnings: doubts}
+	}
 	c := Comparison{Verdict: CannotTell, Warnings: doubts}
 	if r.Pairs && len(old.Phases) != len(new.Phases) {
 		r.Pairs, r.MinDifference = false, max(r.MinDifference, DefaultRule(false).MinDifference)
@@ -113,7 +121,28 @@ func Compare(old, new outcome.Run, r Rule) Comparison {
 			c.Warnings = append(c.Warnings, fmt.Sprintf("%d operations of the %s run failed or returned an incorrect response", run.failed, run.name))
 		}
 	}
+	if failsMore(old, new) {
+		c.Verdict = Fails
+	}
 	return c
+}
+
+// failsMore reports whether the new run has failures that the old one does not explain. If both fail, as under injected
+// faults, the new run may have up to twice the share. No share of incorrect responses is tolerated.
+func failsMore(old, new outcome.Run) bool {
+	share := func(r outcome.Run) float64 {
+		return float64(failed(r)) / float64(max(total(r, outcome.Phase.Successes), 1))
+	}
+	newlyIncorrect := total(new, outcome.Phase.Incorrect) > 0 && total(old, outcome.Phase.Incorrect) == 0
+	return newlyIncorrect || share(new) > 2*share(old)
+}
+
+// total adds up a count over the phases of a run.
+func total(r outcome.Run, count func(outcome.Phase) int64) (n int64) {
+	for _, p := range r.Phases {
+		n += count(p)
+	}
+	return n
 }
 
 // failedShare is the tolerated error rate.
@@ -185,6 +214,10 @@ func (r Rule) judge(ratio Interval) Verdict {
 
 // WriteText writes the comparison as a table and a sentence.
 func (c Comparison) WriteText(w io.Writer) error {
+	if c.Verdict == NotComparable {
+		_, err := fmt.Fprintf(w, "%s: %s\n", c.Verdict, strings.Join(c.Warnings, "; "))
+		return err
+	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "%-24s %10s %10s %8s  %-22s %s\n", "", "old", "new", "new/old", fmt.Sprintf("%g %% interval", c.Rule.Confidence*100), "")
 	for _, m := range c.Measures {

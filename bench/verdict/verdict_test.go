@@ -193,7 +193,7 @@ func TestMeasuresThatDisagree(t *testing.T) {
 	}
 }
 
-// Failed requests make a comparison inconclusive, and differing settings produce a warning.
+// Failed requests and different work leave no verdict on speed. Other differing settings produce a warning.
 func TestRunsThatCannotBeCompared(t *testing.T) {
 	flat := func(cpu float64) outcome.Run {
 		return turns(slices.Repeat([]float64{cpu}, 10), slices.Repeat([]time.Duration{time.Duration(cpu) * time.Microsecond}, 10))
@@ -204,8 +204,11 @@ func TestRunsThatCannotBeCompared(t *testing.T) {
 		doubt string
 	}{
 		{func(*outcome.Run) {}, Faster, ""},
-		{func(r *outcome.Run) { r.Phases[3].Operations[0].Errors = map[string]int64{"503": 40} }, CannotTell, "40 operations of the new run"},
-		{func(r *outcome.Run) { r.Phases[3].Unsent = 7 }, CannotTell, "7 operations of the new run"},
+		{func(r *outcome.Run) { r.Phases[3].Operations[0].Errors = map[string]int64{"503": 40} }, Fails, "40 operations of the new run"},
+		{func(r *outcome.Run) { r.Phases[3].Unsent = 7 }, Fails, "7 operations of the new run"},
+		{func(r *outcome.Run) { r.Settings.Workload = "writes" }, NotComparable, "differ in workload"},
+		{func(r *outcome.Run) { r.Settings.Client = "grpc" }, NotComparable, "differ in client"},
+		{func(r *outcome.Run) { r.Settings.Rate = 500 }, NotComparable, "differ in rate"},
 		{func(r *outcome.Run) { r.Settings.Replicas = 5 }, Faster, "replicas 0 and 5"},
 		{func(r *outcome.Run) { r.Phases = r.Phases[:9] }, Faster, "10 and 9 turns are not paired"},
 		{func(r *outcome.Run) { r.Settings.Links = []outcome.Link{{From: "a", To: "b", Delay: 40}} }, Faster, "links [{a b 1 0 0}] and [{a b 40 0 0}]"},
@@ -251,5 +254,27 @@ func TestGate(t *testing.T) {
 	}
 	if _, err := ReadLimits(strings.NewReader(`[{"wall_clock":1}]`)); err == nil {
 		t.Error("a limit that there is not is read")
+	}
+}
+
+func TestOnlyNewFailuresFailABuild(t *testing.T) {
+	failing := func(errors map[string]int64) outcome.Run {
+		r := turns(slices.Repeat([]float64{50}, 20), slices.Repeat([]time.Duration{time.Millisecond}, 20))
+		r.Phases[0].Operations[0].Errors = errors
+		return r
+	}
+	for name, test := range map[string]struct {
+		old, new map[string]int64
+		want     Verdict
+	}{
+		"one failure in 2,000":   {nil, map[string]int64{"503": 1}, CannotTell},
+		"one incorrect response": {nil, map[string]int64{outcome.StaleRead: 1}, Fails},
+		"only the old run fails": {map[string]int64{"503": 40}, nil, CannotTell},
+		"both fail alike":        {map[string]int64{"503": 40}, map[string]int64{"503": 50}, CannotTell},
+		"the new run fails more": {map[string]int64{"503": 40}, map[string]int64{"503": 400}, Fails},
+	} {
+		if got := Compare(failing(test.old), failing(test.new), DefaultRule(true)).Verdict; got != test.want {
+			t.Errorf("%s: got %q, want %q", name, got, test.want)
+		}
 	}
 }

@@ -61,7 +61,8 @@ noisier, so a larger difference is required. Use --paired for files that this co
 Server CPU per operation and median latency are compared by a rank test at 99% confidence. See
 bench/verdict for the method.
 
-Exit status: 0 faster or inconclusive, 1 error, 2 invalid usage, 3 slower.`,
+Exit status: 0 faster or inconclusive, 1 error, 2 invalid usage or runs that differ in their
+workload, client or rate, 3 slower or with failures that the old run lacks.`,
 		Args: cobra.MatchAll(cobra.MaximumNArgs(2), func(_ *cobra.Command, args []string) error {
 			if len(args) == 1 {
 				return errors.New("two files are required")
@@ -142,14 +143,19 @@ func (p *benchProgram) saveComparison(out string, a, b outcome.Run) error {
 		p.WriteOutput(filepath.Join(out, "page.html"), func(w io.Writer) error { return page.Write(w, []outcome.Run{a, b}) }))
 }
 
-// writeVerdict prints the comparison and returns an error if b is slower than a.
+// writeVerdict prints the comparison and returns an error unless b is as good as a.
 func (p *benchProgram) writeVerdict(a, b outcome.Run, rule verdict.Rule) error {
 	c := verdict.Compare(a, b, rule)
 	if err := c.WriteText(p.Stdout); err != nil {
 		return err
 	}
-	if c.Verdict == verdict.Slower {
+	switch c.Verdict {
+	case verdict.Slower:
 		return &cli.StatusError{Status: cli.ExitFindings, Err: errors.New("the new build is slower")}
+	case verdict.Fails:
+		return &cli.StatusError{Status: cli.ExitFindings, Err: errors.New("the new build has failed or incorrect operations")}
+	case verdict.NotComparable:
+		return cli.UsageError(errors.New("the runs must have the same workload, client and rate"))
 	}
 	return nil
 }
