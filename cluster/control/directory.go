@@ -37,6 +37,7 @@ type ClusterState struct {
 	NodeVersions map[string]int   // highest supported cluster version, by node ID
 	Version      int              // the cluster version, which all nodes support
 	Leasing      map[string]bool  // nodes that honour read leases, by ID
+	clusterID    string           // empty until it has been stored
 	ancestors    []Ancestor
 	holds        map[string]versionHold
 	finalised    int // the highest cluster version that the operator has permitted
@@ -193,6 +194,8 @@ func (g *Control) followRecord(key record.Key, body []byte) {
 		if err = json.Unmarshal(body, &all); err == nil {
 			g.Directory.update(func(e *ClusterState) { e.ancestors = all })
 		}
+	case key == ClusterIDKey():
+		g.Directory.update(func(e *ClusterState) { e.clusterID = string(body) })
 	case key == barredKey():
 		err = g.startup.gossipBarred(body)
 	case key == settingsKey():

@@ -1,5 +1,6 @@
-# Alert rules for Prometheus (rule_files). They expect one job for each cluster, whose name begins with "vertebra", with the admin
-# ports of its nodes as targets. RUNBOOK.md#alerts has the reasons; alerts_test.yaml the tests.
+# Alert rules for Prometheus (rule_files). The labels job and namespace identify a cluster. The job's name begins with "vertebra",
+# and its targets are the admin ports of the nodes. Outside Kubernetes there is no namespace.
+# RUNBOOK.md#alerts has the reasons; alerts_test.yaml the tests.
 #
 # vertebra_cluster_problems holds what vertebra cluster status reports. Every node exports its own view, and the views
 # differ only while the network is partitioned. VertebraClusterAtRisk covers each kind of risk that has no rule of its own.
@@ -10,7 +11,7 @@ groups:
         # If every member responds, the target is a node that has been removed, or is yet to be added.
         expr: >-
           up{job=~"vertebra.*"} == 0
-          unless on (job) sum by (job) (up) >= max by (job) (vertebra_cluster_nodes)
+          unless on (job, namespace) sum by (job, namespace) (up) >= max by (job, namespace) (vertebra_cluster_nodes)
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -19,10 +20,10 @@ groups:
       - alert: VertebraNodeUnreachable
         # A node that is cut off reports all the others, so only the nodes that reach the most are heard.
         expr: >-
-          max by (job, node) (
+          max by (job, namespace, node) (
             vertebra_cluster_problems{severity="risk",kind="node_down"}
-            unless on (job, instance)
-            vertebra_cluster_unreachable_nodes > on (job) group_left () min by (job) (vertebra_cluster_unreachable_nodes)
+            unless on (job, namespace, instance)
+            vertebra_cluster_unreachable_nodes > on (job, namespace) group_left () min by (job, namespace) (vertebra_cluster_unreachable_nodes)
           ) > 0
         for: 2m
         labels: {severity: critical}
@@ -31,7 +32,7 @@ groups:
           description: "Start it or repair its network. vertebra cluster status shows when its replicas will be replaced."
       - alert: VertebraTargetsMissing
         expr: >-
-          max by (job) (max_over_time(vertebra_node_info[1d])) unless on (job) vertebra_node_info
+          max by (job, namespace) (max_over_time(vertebra_node_info[1d])) unless on (job, namespace) vertebra_node_info
           or absent(up{job=~"vertebra.*"})
         for: 2m
         labels: {severity: critical}
@@ -39,7 +40,7 @@ groups:
           summary: "No node of the cluster reports to Prometheus."
           description: "Check that the nodes run, and that they are among Prometheus's targets."
       - alert: VertebraShardWithoutLeader
-        expr: min by (job) (sum by (job, instance) (vertebra_cluster_problems{severity="outage"})) > 0
+        expr: min by (job, namespace) (sum by (job, namespace, instance) (vertebra_cluster_problems{severity="outage"})) > 0
         for: 30s
         labels: {severity: critical}
         annotations:
@@ -48,12 +49,12 @@ groups:
       - alert: VertebraClusterAtRisk
         # The second part leaves out what follows from a node that is down, which could last through a rolling restart.
         expr: >-
-          max by (job, kind, node) (
+          max by (job, namespace, kind, node) (
             vertebra_cluster_problems{severity!="note",
               kind!~"node_down|read_only|second_cluster|certificate_(file|expiry)|backup_(behind|verification|not_pruned)"}
             unless (
               vertebra_cluster_problems{kind=~"shard_degraded|centre_down|no_majority|no_leader"}
-              and on (job, instance) vertebra_cluster_problems{severity="risk",kind="node_down"} > 0
+              and on (job, namespace, instance) vertebra_cluster_problems{severity="risk",kind="node_down"} > 0
             )
           ) > 0
         for: 5m
@@ -69,8 +70,8 @@ groups:
           description: "Look at its disk."
       - alert: VertebraServerErrors
         expr: >-
-          sum by (job) (rate(vertebra_api_responses_total{source="node",status=~"5.."}[5m]))
-          / sum by (job) (rate(vertebra_api_responses_total[5m])) > 0.001
+          sum by (job, namespace) (rate(vertebra_api_responses_total{source="node",status=~"5.."}[5m]))
+          / sum by (job, namespace) (rate(vertebra_api_responses_total[5m])) > 0.001
         for: 5m
         labels: {severity: critical}
         annotations:
@@ -78,8 +79,8 @@ groups:
           description: "Run vertebra cluster status, and find the request ids in the logs."
       - alert: VertebraProviderErrors
         expr: >-
-          sum by (job) (rate(vertebra_api_responses_total{source="provider",status="5xx"}[10m]))
-          / sum by (job) (rate(vertebra_api_responses_total{source="provider"}[10m])) > 0.25
+          sum by (job, namespace) (rate(vertebra_api_responses_total{source="provider",status="5xx"}[10m]))
+          / sum by (job, namespace) (rate(vertebra_api_responses_total{source="provider"}[10m])) > 0.25
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -88,11 +89,11 @@ groups:
       - alert: VertebraWritesInvalid
         # A series begins with its first rejections, which increase() would miss.
         expr: >-
-          sum by (job, service, rule) (
+          sum by (job, namespace, service, rule) (
             (
               vertebra_api_validation_rejections_total{rule!="service"}
               unless vertebra_api_validation_rejections_total offset 10m
-              and on (job, instance) increase(vertebra_api_invalid_writes_total[10m]) > 0
+              and on (job, namespace, instance) increase(vertebra_api_invalid_writes_total[10m]) > 0
             )
             or increase(vertebra_api_validation_rejections_total{rule!="service"}[10m])
           ) > 10
@@ -102,7 +103,7 @@ groups:
           summary: "Writes to {{ $labels.service }} are rejected by the validation rule {{ $labels.rule }}."
           description: "vertebra validation faults names the sender. A rule of form can be overridden for it."
       - alert: VertebraDiskFull
-        expr: max by (job, node) (vertebra_cluster_problems{severity="risk",kind="read_only"}) > 0
+        expr: max by (job, namespace, node) (vertebra_cluster_problems{severity="risk",kind="read_only"}) > 0
         labels: {severity: critical}
         annotations:
           summary: "The disk of {{ $labels.node }} is full: it leads nothing and takes no writes."
@@ -127,7 +128,7 @@ groups:
           summary: "{{ $labels.instance }} is slow to write, and hands its shards to other leaders."
           description: "Look at its disk, and at what shares it."
       - alert: VertebraSyncsSlow
-        expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(vertebra_consensus_fsync_seconds_bucket[5m]))) > 0.05
+        expr: histogram_quantile(0.99, sum by (job, namespace, instance, le) (rate(vertebra_consensus_fsync_seconds_bucket[5m]))) > 0.05
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -140,11 +141,19 @@ groups:
           summary: "{{ $labels.instance }} drops lines of its log."
           description: "Look at the log service, or the container's runtime."
       - alert: VertebraSecondCluster
-        expr: max by (job, node) (vertebra_cluster_problems{severity="risk",kind="second_cluster"}) > 0
+        expr: max by (job, namespace, node) (vertebra_cluster_problems{severity="risk",kind="second_cluster"}) > 0
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.node }} belongs to a second cluster."
           description: "Keep clients away from the cluster that was formed by mistake. vertebra cluster status names the nodes."
+      - alert: VertebraClustersShareLabels
+        # The rules take the best view of a cluster, so a healthy one would hide the other's faults.
+        expr: count by (job, namespace) (count by (job, namespace, cluster_id) (vertebra_cluster_info{cluster_id!=""})) > 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} clusters report with the same job and namespace, and can hide each other's faults."
+          description: "Give each cluster a job or a namespace of its own."
       - alert: VertebraClockOff
         expr: abs(vertebra_cluster_clock_ahead_seconds) > 10
         for: 1m
@@ -174,7 +183,7 @@ groups:
           summary: "{{ $labels.instance }} finds {{ $labels.peer }}, or the link to it, {{ $labels.cause }}."
           description: "Run vertebra cluster status, which names the node or link."
       - alert: VertebraLeadersChangeOften
-        expr: max by (job) (sum by (job, shard) (increase(vertebra_consensus_leader_changes_total[10m]))) > 4
+        expr: max by (job, namespace) (sum by (job, namespace, shard) (increase(vertebra_consensus_leader_changes_total[10m]))) > 4
         for: 10m # a rolling restart is over sooner
         labels: {severity: warning}
         annotations:
@@ -234,14 +243,14 @@ groups:
           summary: "The {{ $labels.queue }} of {{ $labels.instance }} are {{ $value | humanizeDuration }} behind."
           description: "Run vertebra cluster status and vertebra events webhook list: webhooks may fail or be paused."
       - alert: VertebraDeadLetters
-        expr: sum by (job) (vertebra_cluster_dead_letters) > 0
+        expr: sum by (job, namespace) (vertebra_cluster_dead_letters) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} deliveries were abandoned."
           description: "Run vertebra events dead-letters, and resend or discard them."
       - alert: VertebraReadsCrossDataCentres
-        expr: sum without (kind) (rate(vertebra_api_reads_waited_total[10m])) / sum without (kind) (rate(vertebra_api_reads_total[10m])) > 0.1 and on (job, instance) vertebra_cluster_leases_given and sum without (kind) (rate(vertebra_api_reads_total[10m])) > 0.1 unless vertebra_cluster_declines_leases == 1 or sum without (answered) (rate(vertebra_cluster_readings_total{answered="far"}[10m])) / sum without (answered) (rate(vertebra_cluster_readings_total[10m])) > 0.1 unless vertebra_cluster_declines_leases == 1
+        expr: sum without (kind) (rate(vertebra_api_reads_waited_total[10m])) / sum without (kind) (rate(vertebra_api_reads_total[10m])) > 0.1 and on (job, namespace, instance) vertebra_cluster_leases_given and sum without (kind) (rate(vertebra_api_reads_total[10m])) > 0.1 unless vertebra_cluster_declines_leases == 1 or sum without (answered) (rate(vertebra_cluster_readings_total{answered="far"}[10m])) / sum without (answered) (rate(vertebra_cluster_readings_total[10m])) > 0.1 unless vertebra_cluster_declines_leases == 1
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -254,13 +263,13 @@ groups:
           summary: "{{ $labels.file }} of {{ $labels.instance }} is due for renewal."
           description: "Rotate it as the runbook says."
       - alert: VertebraCertificateEnds
-        expr: max by (job, node) (vertebra_cluster_problems{severity="risk",kind="certificate_expiry"}) > 0
+        expr: max by (job, namespace, node) (vertebra_cluster_problems{severity="risk",kind="certificate_expiry"}) > 0
         labels: {severity: critical}
         annotations:
           summary: "A certificate of {{ $labels.node }} expires within three days, or has expired."
           description: "vertebra cluster status names the file. Rotate it as the runbook says."
       - alert: VertebraCertificateFileBad
-        expr: max by (job, node) (vertebra_cluster_problems{severity="risk",kind="certificate_file"}) > 0
+        expr: max by (job, namespace, node) (vertebra_cluster_problems{severity="risk",kind="certificate_file"}) > 0
         for: 1m # a certificate and its key are replaced one after the other
         labels: {severity: critical}
         annotations:
@@ -273,28 +282,28 @@ groups:
           summary: "The list of revoked prescribers on {{ $labels.instance }} is out of date."
           description: "Get the CA's newest revocation list."
       - alert: VertebraBackupOld
-        expr: time() - max by (job) (vertebra_backup_last_timestamp_seconds) > 2 * max by (job) (vertebra_backup_interval_seconds)
+        expr: time() - max by (job, namespace) (vertebra_backup_last_timestamp_seconds) > 2 * max by (job, namespace) (vertebra_backup_interval_seconds)
         for: 30m
         labels: {severity: critical}
         annotations:
           summary: "The last good backup is older than two intervals of the schedule."
           description: "vertebra backup status says why."
       - alert: VertebraBackupMissing
-        expr: time() - max by (job) (vertebra_backup_last_timestamp_seconds) > 7 * 86400 unless max by (job) (vertebra_backup_interval_seconds)
+        expr: time() - max by (job, namespace) (vertebra_backup_last_timestamp_seconds) > 7 * 86400 unless max by (job, namespace) (vertebra_backup_interval_seconds)
         for: 1h
         labels: {severity: warning}
         annotations:
           summary: "There is no schedule of backups, and no backup of the last seven days."
           description: "Schedule backups as the runbook says."
       - alert: VertebraBackupVerifyFailed
-        expr: max by (job) (vertebra_cluster_problems{severity="risk",kind="backup_verification"}) > 0
+        expr: max by (job, namespace) (vertebra_cluster_problems{severity="risk",kind="backup_verification"}) > 0
         for: 5m
         labels: {severity: critical}
         annotations:
           summary: "The newest backup failed its verification or trial restore."
           description: "vertebra backup status shows the error."
       - alert: VertebraBackupNotVerified
-        expr: time() - max by (job) (vertebra_backup_verified_timestamp_seconds > 0) > 2 * max by (job) (vertebra_backup_verify_interval_seconds)
+        expr: time() - max by (job, namespace) (vertebra_backup_verified_timestamp_seconds > 0) > 2 * max by (job, namespace) (vertebra_backup_verify_interval_seconds)
         for: 30m
         labels: {severity: warning}
         annotations:
@@ -308,21 +317,21 @@ groups:
           summary: "Over two minutes of audit entries are only on {{ $labels.instance }}."
           description: "Look for an unavailable shard in vertebra cluster status, and keep this node's disk."
       - alert: VertebraArchiveDamaged
-        expr: sum by (job) (increase(vertebra_backup_damage_total[1h])) > 0
+        expr: sum by (job, namespace) (increase(vertebra_backup_damage_total[1h])) > 0
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "The backup archive has lost or corrupted objects."
           description: "Check for lifecycle rules, and run vertebra backup verify."
       - alert: VertebraArchiveNotPruned
-        expr: max by (job) (vertebra_cluster_problems{severity="risk",kind="backup_not_pruned"}) > 0
+        expr: max by (job, namespace) (vertebra_cluster_problems{severity="risk",kind="backup_not_pruned"}) > 0
         for: 30m
         labels: {severity: warning}
         annotations:
           summary: "Expired backups have not been deleted."
           description: "Run vertebra backup prune, which reports what prevents it."
       - alert: VertebraLogNotShipped
-        expr: max by (job) (vertebra_cluster_problems{severity="risk",kind="backup_behind"}) > 0
+        expr: max by (job, namespace) (vertebra_cluster_problems{severity="risk",kind="backup_behind"}) > 0
         for: 10m
         labels: {severity: warning}
         annotations:

@@ -7,6 +7,8 @@ tests:
     input_series:
       - {series: 'up{job="vertebra",instance="n1"}', values: 0x90}
       - {series: 'vertebra_node_info{job="vertebra",instance="n1"}', values: 1 stale}
+      - {series: 'vertebra_cluster_info{job="vertebra",instance="n1",cluster_id="a"}', values: 1x90}
+      - {series: 'vertebra_cluster_info{job="vertebra",instance="n2",cluster_id="b"}', values: 1x90}
       - {series: 'vertebra_cluster_problems{job="vertebra",instance="n1",severity="outage",kind="no_leader"}', values: 1x90}
       - {series: 'vertebra_cluster_problems{job="vertebra",instance="n1",severity="risk",kind="node_down",node="n2"}', values: 1x90}
       - {series: 'vertebra_cluster_problems{job="vertebra",instance="n1",severity="risk",kind="read_only",node="n2"}', values: 1x90}
@@ -82,6 +84,7 @@ tests:
           - {labels: '{alertname="VertebraSyncsSlow"}', value: 1}
           - {labels: '{alertname="VertebraLogLinesDropped"}', value: 1}
           - {labels: '{alertname="VertebraSecondCluster"}', value: 1}
+          - {labels: '{alertname="VertebraClustersShareLabels"}', value: 1}
           - {labels: '{alertname="VertebraClockOff"}', value: 1}
           - {labels: '{alertname="VertebraFollowerBehind"}', value: 1}
           - {labels: '{alertname="VertebraNetworkSlow"}', value: 1}
@@ -181,3 +184,24 @@ tests:
       - expr: count by (alertname, rule) (ALERTS)
         eval_time: 22m
         exp_samples: [{labels: '{alertname="VertebraWritesInvalid",rule="date"}', value: 1}]
+  - name: a healthy cluster in another namespace hides nothing, and each alert has its cluster's namespace
+    interval: 1m
+    input_series:
+      - {series: 'up{job="vertebra",namespace="live",instance="n1"}', values: 1x30}
+      - {series: 'up{job="vertebra",namespace="live",instance="n2"}', values: 0x30}
+      - {series: 'up{job="vertebra",namespace="test",instance="n1"}', values: 1x30}
+      - {series: 'up{job="vertebra",namespace="test",instance="n2"}', values: 1x30}
+      - {series: 'vertebra_cluster_nodes{job="vertebra",namespace="live",instance="n1"}', values: 2x30}
+      - {series: 'vertebra_cluster_nodes{job="vertebra",namespace="test",instance="n1"}', values: 2x30}
+      - {series: 'vertebra_cluster_info{job="vertebra",namespace="live",instance="n1",cluster_id="a"}', values: 1x30}
+      - {series: 'vertebra_cluster_info{job="vertebra",namespace="test",instance="n1",cluster_id="b"}', values: 1x30}
+      - {series: 'vertebra_cluster_info{job="vertebra",namespace="test",instance="n2",cluster_id=""}', values: 1x30}
+      - {series: 'vertebra_cluster_problems{job="vertebra",namespace="live",instance="n1",severity="outage",kind="no_majority"}', values: 1x30}
+      - {series: 'vertebra_cluster_problems{job="vertebra",namespace="test",instance="n2",severity="outage",kind="other"}', values: 0x30}
+    promql_expr_test:
+      - expr: count by (alertname, namespace) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="VertebraNodeDown",namespace="live"}', value: 1}
+          - {labels: '{alertname="VertebraShardWithoutLeader",namespace="live"}', value: 1}
+          - {labels: '{alertname="VertebraClusterAtRisk",namespace="live"}', value: 1}

@@ -282,7 +282,11 @@ func TestChartHasTheAlertRules(t *testing.T) {
 	text, err := os.ReadFile(repository + "/docs/deploy/alerts.yaml")
 	check(t, err)
 	var want map[string]any
-	check(t, yaml.Unmarshal(text, &want))
+	own := strings.Replace(string(text), `absent(up{job=~"vertebra.*"})`, `absent(up{job="vertebra",namespace="`+namespace+`"})`, 1)
+	if own == string(text) {
+		t.Error("the rules lack the expression that the chart gives its namespace")
+	}
+	check(t, yaml.Unmarshal([]byte(own), &want))
 	got := render(t, "db", everything).custom["PrometheusRule"]
 	if len(got) != 1 || !reflect.DeepEqual(got[0], want) {
 		t.Errorf("got %v, want the rules of alerts.yaml", got)

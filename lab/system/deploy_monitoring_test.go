@@ -53,6 +53,7 @@ func TestDeployQueriesFitTheMetrics(t *testing.T) {
 	_, page := get(t, "http://"+node.admin+"/metrics")
 	lintMetrics(t, page)
 	checkExportedMetrics(t, page)
+	added := []string{"job", "namespace", "instance"} // by Prometheus
 	labels := regexp.MustCompile(`(?:by|without) \(([^)]*)\)|(\w+)=~?"`)
 	for _, query := range monitoringQueries(t) {
 		var series string
@@ -69,10 +70,21 @@ func TestDeployQueriesFitTheMetrics(t *testing.T) {
 		}
 		for _, named := range labels.FindAllStringSubmatch(query, -1) {
 			for label := range strings.SplitSeq(named[1]+named[2], ", ") {
-				if label != "job" && label != "instance" && !strings.Contains(series, label+`="`) { // Prometheus adds these two
+				if !slices.Contains(added, label) && !strings.Contains(series, label+`="`) {
 					t.Errorf("%s: there is no label %s", query, label)
 				}
 			}
+		}
+	}
+}
+
+// Two clusters with one job differ only in their namespace, so no query may combine or lose that label.
+func TestDeployQueriesKeepClustersApart(t *testing.T) {
+	t.Parallel()
+	byJobAlone := regexp.MustCompile(`\(job(\)|, [^n]|, node)|job="\$job"(}|,[^n])`)
+	for _, query := range monitoringQueries(t) {
+		if byJobAlone.MatchString(query) {
+			t.Errorf("%s lacks the namespace", query)
 		}
 	}
 }

@@ -123,6 +123,8 @@ monitoring:
   rules: true
   # The job label of the metrics. Use the same one in all releases of a cluster.
   job: vertebra
+  # Their namespace label. The default is the release's. Set it if the releases of one cluster are in several namespaces.
+  namespace: ""
   interval: 30s
   # Labels by which Prometheus selects the two resources.
   labels: {}
