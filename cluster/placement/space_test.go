@@ -88,6 +88,20 @@ func TestPlanningWithUnequalDisksAndShards(t *testing.T) {
 		d.settle(w)
 		checkEvenSlots(w)
 		checkSpreadIsKept(w, before)
+
+		// Half of the disks now fill up, so that a drain often finds its own data centre short of room.
+		for _, n := range w.nodes {
+			room, _ := w.settings.Space.roomOf(n.Server())
+			d.capacity[n.ID] += rapid.SampledFrom([]uint64{0, 1 << 30}).Draw(t, "later room") - room
+		}
+		before = w.placement
+		w.unlessFatal(rapid.SampledFrom(w.nodes).Draw(t, "drained").ID, func(n *Node) {
+			if n.State == Active {
+				n.State = Draining
+			}
+		})
+		d.settle(w)
+		checkSpreadIsKept(w, before)
 	})
 }
 
