@@ -1,6 +1,7 @@
 package api
 
 import (
+	"math"
 	"slices"
 	"time"
 
@@ -58,11 +59,18 @@ func ErasureStep(now time.Time) func(record.Reader, record.Subject) (record.Muta
 	}
 }
 
+// restoredReader reads restored data before its era has begun, so that every record is from an earlier one.
+type restoredReader struct{ record.Reader }
+
+// Era implements record.EraReader.
+func (restoredReader) Era() uint64 { return math.MaxUint64 }
+
 // runRestored runs a transaction and the services' hooks on restored data.
 func runRestored(
 	services edge.Services, r record.Reader, subject record.Subject, now time.Time, fn txn.Func,
 ) (record.Mutation, error) {
-	tx := txn.Begin(r, subject)
+	tx := txn.Begin(restoredReader{r}, subject)
+	tx.SetJumpTime(now)
 	err := fn(tx)
 	if err == nil && !tx.Pending().IsZero() {
 		err = services.OnMutation(tx, now)

@@ -52,7 +52,6 @@ import (
 	"vertebra/api/services/submissions"
 	"vertebra/api/services/summaries"
 	"vertebra/cluster"
-	"vertebra/cluster/datadir"
 	"vertebra/storage/record"
 )
 
@@ -178,7 +177,7 @@ func (e *Edge) localView() people.ViewFunc {
 		return backend.WithView(ctx, c, subject, stale, func(v backend.View) error {
 			// A restore starts a new era of log indexes, after its own writes.
 			own, isNode := v.(*cluster.View)
-			if isNode && own.Of != nil && own.Place.Index>>datadir.EraBits == own.Of.State.AppliedIndex()>>datadir.EraBits {
+			if isNode && own.Of != nil && own.Place.Index>>record.EraBits == own.Of.State.AppliedIndex()>>record.EraBits {
 				return look(v)
 			}
 			return backend.ViewFunc(c, cluster.Freshness{})(ctx, subject, look)

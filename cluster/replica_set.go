@@ -20,6 +20,7 @@ import (
 	"vertebra/consensus/condlock"
 	"vertebra/consensus/pacing"
 	"vertebra/storage"
+	"vertebra/storage/record"
 )
 
 // replicaSet manages the node's replicas: it opens, erases and replaces them. It alone attaches replicas to the shards
@@ -433,7 +434,7 @@ func (rs *replicaSet) surplus() (ids []ShardID) {
 		if !known || of.Unobserved() {
 			continue // just created by a split
 		}
-		if r := s.Local(); r != nil && r.Group() != nil && r.Group().LastIndex()>>datadir.EraBits > of.Configured>>datadir.EraBits {
+		if r := s.Local(); r != nil && r.Group() != nil && r.Group().LastIndex()>>record.EraBits > of.Configured>>record.EraBits {
 			continue // the replica was restored, and the placement predates the restore
 		}
 		if r := s.Local(); rs.awaitsMerge(s.ID) || r != nil && !rs.host.Store.Has(r.State.ID()) {

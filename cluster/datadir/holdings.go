@@ -33,6 +33,3 @@ const (
 
 // HoldingsKey names the stable value of the control group's log that stores the [Holdings] as JSON.
 const HoldingsKey = "replicas"
-
-// EraBits separates the histories of a cluster: the log indexes of era n start at n << EraBits. No log grows that long.
-const EraBits = 40

@@ -9,7 +9,6 @@ import (
 	"vertebra/cluster/backup"
 	"vertebra/cluster/backup/archive"
 	"vertebra/cluster/control"
-	"vertebra/cluster/datadir"
 	"vertebra/cluster/shard"
 	"vertebra/storage"
 	"vertebra/storage/record"
@@ -108,5 +107,5 @@ func (s SurvivingShard) isBehind(cut archive.Cut) bool {
 // first index of an era has just been restored, and has no entries of its own.
 func (s SurvivingShard) isAhead(archived archive.ShardCut) bool {
 	return shard.ShardID(archived.Shard) == s.Shard && !s.Missing && !s.BeforeSplit &&
-		s.Term >= archived.Term && s.Last > archived.Index && s.Last%(1<<datadir.EraBits) != 0
+		s.Term >= archived.Term && s.Last > archived.Index && s.Last%(1<<record.EraBits) != 0
 }

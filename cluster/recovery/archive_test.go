@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"vertebra/cluster/backup/archive"
-	"vertebra/cluster/datadir"
 	"vertebra/consensus"
+	"vertebra/storage/record"
 )
 
 func TestReplicaAgainstArchive(t *testing.T) {
@@ -21,7 +21,7 @@ func TestReplicaAgainstArchive(t *testing.T) {
 		{"longer", SurvivingShard{Shard: 1, Term: 5, Last: 51}, false, true},
 		{"deposed leader", SurvivingShard{Shard: 1, Term: 4, Last: 60}, true, false},
 		{"incomplete", SurvivingShard{Shard: 1, Term: 5, Last: 51, Missing: true}, false, false},
-		{"just restored", SurvivingShard{Shard: 1, Term: 9, Last: 1 << datadir.EraBits}, false, false},
+		{"just restored", SurvivingShard{Shard: 1, Term: 9, Last: 1 << record.EraBits}, false, false},
 		{"merged before the cut", SurvivingShard{Shard: 2, CompleteTo: time.Unix(99, 0)}, true, false},
 		{"created after the cut", SurvivingShard{Shard: 2, Term: 5, Last: 51, CompleteTo: time.Unix(101, 0)}, false, false},
 	} {

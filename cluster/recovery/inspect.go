@@ -52,10 +52,11 @@ type SurvivingShard struct {
 	Voters     []string
 }
 
-// nextEra returns the first era that no shard has used.
-func (r SurvivingState) nextEra() (era uint64) {
+// nextEra returns the first era after a loss that no shard has used.
+func (r SurvivingState) nextEra() uint64 {
+	era := uint64(record.FirstEraAfterLoss)
 	for _, s := range r.Shards {
-		era = max(era, s.Last>>datadir.EraBits+1)
+		era = max(era, s.Last>>record.EraBits+1)
 	}
 	return era
 }

@@ -174,7 +174,7 @@ func forceNewGroup(store *storage.Store, id shard.ShardID, goal datadir.Recovery
 	if err != nil {
 		return err
 	}
-	return consensus.ForceNewGroup(group, goal.Era<<datadir.EraBits)
+	return consensus.ForceNewGroup(group, goal.Era<<record.EraBits)
 }
 
 // changeControl commits a mutation through the log of a control group whose new history has just started.

@@ -16,6 +16,7 @@ import (
 	"vertebra/cluster/placement"
 	"vertebra/cluster/recovery"
 	"vertebra/consensus"
+	"vertebra/storage/record"
 )
 
 // awaitRemoval waits until a node fails with ErrRemoved.
@@ -193,7 +194,7 @@ func TestEarlierHistoryIsRejected(t *testing.T) {
 		Until(t, "the others follow the new history", func() bool {
 			return !slices.ContainsFunc(nodes[1:], func(n *cluster.Node) bool {
 				r := n.Table().ShardByID(1).Local()
-				return r == nil || r.Group() == nil || r.Group().LastIndex() < 1<<datadir.EraBits
+				return r == nil || r.Group() == nil || r.Group().LastIndex() < 1<<record.EraBits
 			})
 		})
 		for _, g := range former {

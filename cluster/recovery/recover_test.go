@@ -16,6 +16,7 @@ import (
 	"vertebra/cluster/placement"
 	"vertebra/cluster/recovery"
 	"vertebra/storage"
+	"vertebra/storage/record"
 )
 
 // A surviving directory becomes a cluster that has every patient and that new nodes can join.
@@ -44,7 +45,7 @@ func TestRecover(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if _, err := os.Stat(datadir.BeforeRecovery(dir, 1)); err != nil {
+		if _, err := os.Stat(datadir.BeforeRecovery(dir, record.FirstEraAfterLoss)); err != nil {
 			t.Errorf("no copy of before: %v", err)
 		}
 		if _, err := os.Stat(filepath.Join(dir, "beside")); !errors.Is(err, os.ErrNotExist) {
@@ -155,7 +156,7 @@ func TestInspectAcrossEras(t *testing.T) {
 		r.FS = disk
 		Populate(t, RestoreStandalone(t, r), 10)
 		surviving, err := recovery.InspectOn(storage.CrashClone(disk, 100, 1), r.Dir, nil)
-		if err != nil || surviving.Shards[0].Last < 1<<datadir.EraBits {
+		if err != nil || surviving.Shards[0].Last < 1<<record.EraBits {
 			t.Errorf("%+v, %v", surviving, err)
 		}
 	})

@@ -81,6 +81,10 @@ func Restore(ctx context.Context, r RestoreOptions) (err error) {
 	if err != nil {
 		return err
 	}
+	// An import has no history to lose, unless a cluster that began with it has left a backup.
+	if !r.Moment.Backup.Imported || era > 1 {
+		era = max(era, record.FirstEraAfterLoss)
+	}
 	of := fmt.Sprintf("the cluster %s at %s", r.Moment.Backup.Cluster, archive.Stamp(cut.Time))
 	if len(r.Nodes) > 0 {
 		terms := r.terms()
@@ -178,7 +182,7 @@ func eraAfter(ctx context.Context, a *archive.Archive, cut archive.Cut) (era uin
 	backups, _, err := a.Backups(ctx)
 	for _, b := range append(backups, archive.Backup{Cut: cut}) {
 		for _, s := range b.Shards {
-			era = max(era, s.Index>>datadir.EraBits+1)
+			era = max(era, s.Index>>record.EraBits+1)
 		}
 	}
 	return era, err

@@ -16,6 +16,7 @@ import (
 	"vertebra/cluster/shard"
 	"vertebra/consensus"
 	"vertebra/storage"
+	"vertebra/storage/record"
 	"vertebra/storage/sealed"
 )
 
@@ -150,7 +151,7 @@ func startEra(
 		Group: id, ServerID: self.String(), Address: self.String(), Log: store.Log(id), Machine: offline{state},
 		Bootstrap: servers,
 	}
-	if err := consensus.BootstrapFromState(group, era<<datadir.EraBits); err != nil {
+	if err := consensus.BootstrapFromState(group, era<<record.EraBits); err != nil {
 		return fmt.Errorf("shard %d: %w", id, err)
 	}
 	return nil

@@ -10,8 +10,8 @@ import (
 
 	"vertebra/cluster/backup/archive"
 	"vertebra/cluster/control"
-	"vertebra/cluster/datadir"
 	"vertebra/storage"
+	"vertebra/storage/record"
 )
 
 // FindLater returns the sources of later protections for a restore of m. They are the newest point in time of m's own
@@ -80,7 +80,7 @@ func (l *LaterChanges) candidates(
 	}
 	seen := map[string]bool{m.Backup.Cluster: true}
 	for _, b := range backups {
-		laterEra := b.Shards[0].Index>>datadir.EraBits > m.Cut.Shards[0].Index>>datadir.EraBits
+		laterEra := b.Shards[0].Index>>record.EraBits > m.Cut.Shards[0].Index>>record.EraBits
 		if !seen[b.Cluster] && (laterEra || slices.Contains(confirmed, b.Cluster)) {
 			oldest = append(oldest, b)
 		}

@@ -18,7 +18,9 @@ type bundle struct {
 	Complete bool
 	Partial  []byte
 	// If set, hint lists the records that were requested. The bundle says nothing about any others.
-	hint    *prefetch.Hint
+	hint *prefetch.Hint
+	// walked lists the tables of the walk that has fetched the bundle, if any.
+	walked  []record.Table
 	request record.RequestID
 	outcome *record.Outcome
 	index   uint64 // log index of the outcome
@@ -29,7 +31,10 @@ func (b *bundle) Holds(table record.Table) bool {
 	if b.hint != nil {
 		return slices.Contains(b.hint.Tables, table) && b.hasRequested(table)
 	}
-	return table <= record.LastTable && b.hasRequested(table) // internal tables are not prefetched
+	if table > record.LastTable { // only a walk prefetches an internal table
+		return slices.Contains(b.walked, table) && !slices.Contains(b.Partial, byte(table))
+	}
+	return b.hasRequested(table)
 }
 
 // holdsKey reports whether b has the subject's record with the given key, if there is one.

@@ -121,7 +121,7 @@ func (s *Shard) walkRemote(ctx context.Context, q walkRequest,
 	for len(c.Rest) > 0 && !c.Bad {
 		subject := record.Subject(c.Bytes())
 		b, err := decodeBundle(c.Bytes(), subject)
-		b.Complete, b.Partial = false, slices.Concat(b.Partial, others)
+		b.Complete, b.Partial, b.walked = false, slices.Concat(b.Partial, others), q.Tables
 		if err == nil {
 			err = visit(subject, &View{Reading: &RemoteRead{ctx: ctx, shard: s, server: server, at: q.Span.Index, subject: subject, Bundle: b}})
 		}

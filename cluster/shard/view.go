@@ -41,6 +41,9 @@ type View struct {
 	late bool
 }
 
+// Era implements record.EraReader.
+func (v *View) Era() uint64 { return v.Place.Index >> record.EraBits }
+
 // errPendingWrite means that a view was used for a subject whose latest write it may lack.
 var errPendingWrite = fmt.Errorf("%w: the view did not wait for a write to this subject", ErrUnavailable)
 

@@ -228,6 +228,8 @@ func (b *backups) check(v *verdict) {
 			}
 			if next := s.People[one.Person].Next; next.Index <= one.Index {
 				v.report("index used again", "%s makes %+v after %+v", s.Name, next, one)
+			} else if next.Version <= one.Version {
+				v.report("version used again", "%s makes %+v after %+v", s.Name, next, one)
 			}
 		}
 		// The shards on one disk end at different times. Only a cut is a consistent snapshot.

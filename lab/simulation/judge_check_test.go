@@ -39,11 +39,11 @@ func TestChecksFindWhatIsWrong(t *testing.T) {
 			`{"Cut":4000000000,"People":{"1":{"Version":2,"Events":[2],"Later":[3],"Next":{"Version":3,"Index":100}},` +
 			`"2":{"Version":2,"Later":[2,3],"Next":{"Version":3,"Index":101}}}},` +
 			`{"Lost":5000000000,"CompleteTo":{"1":1500000000,"2":4000000000},"People":{` +
-			`"1":{"Version":1,"Events":[2],"Later":[2],"Next":{"Version":2,"Index":102}},"2":{"Version":2,"Later":[3],"Next":{"Version":3,"Index":103}}}}]}`
+			`"1":{"Version":1,"Events":[2],"Later":[9],"Next":{"Version":9,"Index":102}},"2":{"Version":2,"Later":[3],"Next":{"Version":3,"Index":103}}}}]}`
 		// A clock was a minute ahead, so the cut's true time may be anything from 1 s on.
 		skewed = `{"Skews":[{"From":1000000000,"To":9000000000,"By":60000000000}],"Writes":[{"Person":1,"Version":2,"Acknowledged":2000000000},` +
 			`{"Person":2,"Version":2,"Begun":3000000000,"Acknowledged":3500000000}],"Successors":[{"Cut":8000000000,"Asked":0,"People":{` +
-			`"1":{"Version":1,"Later":[2],"Next":{"Version":2,"Index":1}},"2":{"Later":[2],"Version":1,"Next":{"Version":2,"Index":1}}}}]}`
+			`"1":{"Version":1,"Later":[9],"Next":{"Version":9,"Index":1}},"2":{"Later":[9],"Version":1,"Next":{"Version":9,"Index":1}}}}]}`
 	)
 	tested := map[string]bool{}
 	for _, c := range []struct{ workload, history, right, wrong, finds string }{
@@ -90,12 +90,13 @@ func TestChecksFindWhatIsWrong(t *testing.T) {
 		{"backups", backups, `"Lost":5000000000`, `"Lost":2500000000`, "write from later"},
 		{"backups", backups, `"1":1500000000`, `"1":2500000000`, "acknowledged write lost"},
 		{"backups", backups, `"Index":100`, `"Index":7`, "index used again"},
+		{"backups", backups, `"Later":[9],"Next":{"Version":9`, `"Later":[2],"Next":{"Version":2`, "version used again"},
 		{"backups", backups, `"Later":[2,3]`, `"Later":[3]`, "events not once"},
 		{"backups", backups, `"Events":[2],"Later":[3]`, `"Events":[2],"Later":[2,3]`, "events not once"},
-		{"backups", backups, `"Events":[2],"Later":[2]`, `"Events":[2],"Later":[]`, "events not once"},
+		{"backups", backups, `"Events":[2],"Later":[9]`, `"Events":[2],"Later":[]`, "events not once"},
 		{"backups", skewed, `"From":1000000000`, `"From":2500000000`, "acknowledged write lost"},
 		{"backups", skewed, `"Asked":0`, `"Asked":2500000000`, "acknowledged write lost"},
-		{"backups", skewed, `"Later":[2],"Version":1`, `"Later":[2],"Version":2`, "not one moment"},
+		{"backups", skewed, `"Later":[9],"Version":1`, `"Later":[9],"Version":2`, "not one moment"},
 	} {
 		judgeText := func(history string) []finding {
 			path := filepath.Join(t.TempDir(), historyName)

@@ -101,7 +101,8 @@ func (m *Mutation) check() error {
 // size estimates the encoded size of m: its variable fields, plus an allowance for each item's subject and numbers.
 func (m *Mutation) size() int {
 	const allowance = 32
-	size := allowance*(2+len(m.Reads)+len(m.Writes)+len(m.Appends)+len(m.Events)) + len(m.Outcome.Note)
+	size := allowance*(2+len(m.Reads)+len(m.Writes)+len(m.Appends)+len(m.Events)) + len(m.Outcome.Note) +
+		len(m.Outcome.Receipt)
 	for i := range m.Reads {
 		size += len(m.Reads[i].Key.Rest)
 	}
@@ -202,15 +203,26 @@ const (
 	flagsKnown = 1<<iota - 1
 )
 
+// hasReceipt is the bit of an outcome's encoded status that says that a receipt follows its note.
+const hasReceipt = 1 << 16
+
 // AppendBinary appends the outcome's encoding to b. Outcomes are stored on disk in this form.
 func (o *Outcome) AppendBinary(b []byte) []byte {
-	b = binary.AppendUvarint(b, uint64(o.Status))
+	status := uint64(o.Status)
+	if len(o.Receipt) > 0 {
+		status |= hasReceipt
+	}
+	b = binary.AppendUvarint(b, status)
 	b = binary.AppendUvarint(b, o.Version)
 	b = AppendBytes(b, string(o.Subject))
-	return AppendBytes(b, o.Note)
+	b = AppendBytes(b, o.Note)
+	if len(o.Receipt) > 0 {
+		b = AppendBytes(b, o.Receipt)
+	}
+	return b
 }
 
-// DecodeOutcome is the inverse of [Outcome.AppendBinary]. The result's Note aliases b.
+// DecodeOutcome is the inverse of [Outcome.AppendBinary]. The result's Note and Receipt alias b.
 func DecodeOutcome(b []byte) (Outcome, error) {
 	r := reader{Decoder{Rest: b}}
 	o := r.outcome()
@@ -315,7 +327,15 @@ func list[T any](r *reader, one func() T) []T {
 }
 
 func (r *reader) outcome() Outcome {
-	return Outcome{Status: r.uint16(), Version: r.Uvarint(), Subject: r.subject(), Note: r.bytes()}
+	status := r.Uvarint()
+	o := Outcome{Status: uint16(status), Version: r.Uvarint(), Subject: r.subject(), Note: r.bytes()}
+	if status >= hasReceipt {
+		o.Receipt = r.bytes()
+		if len(o.Receipt) == 0 || status >= 2*hasReceipt {
+			r.Fail()
+		}
+	}
+	return o
 }
 
 func (r *reader) mutation() Mutation {

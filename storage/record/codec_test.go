@@ -60,7 +60,7 @@ func drawMutation(t *rapid.T) Mutation {
 		m.Request = RequestID{id}
 		m.Outcome = Outcome{
 			Status: rapid.Uint16().Draw(t, "status"), Version: rapid.Uint64().Draw(t, "version"),
-			Subject: drawKey(t).Subject, Note: drawBytes(t, "note"),
+			Subject: drawKey(t).Subject, Note: drawBytes(t, "note"), Receipt: drawBytes(t, "receipt"),
 		}
 	}
 	return m

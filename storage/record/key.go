@@ -15,7 +15,7 @@ const (
 	// Demographics holds Patient resources. Rest is empty.
 	Demographics Table = 1
 	// Register holds previous and hidden demographic values, which are not in the Patient resource but which a trace
-	// may match. Rest is empty.
+	// may match. Rest is empty, or "l" for the lines that loads have applied to the patient.
 	Register Table = 2
 	// RelatedPersons holds a patient's related persons. Rest is the object ID.
 	RelatedPersons Table = 3

@@ -171,6 +171,9 @@ type Outcome struct {
 	Subject Subject
 	// Note is service-defined data, such as a generated ID.
 	Note []byte
+	// If set, Receipt describes the request for the audit log, in case its node is lost with the entry. It requires
+	// cluster version 44.
+	Receipt []byte
 }
 
 // Footprint returns the distinct slots that the mutation modifies. It is stored in the log entry's header, so that a

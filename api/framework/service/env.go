@@ -69,8 +69,10 @@ type Server interface {
 	BaseURL() string
 	// AuditRead writes the audit entry for a disclosure outside a request. If it fails, do not disclose the data.
 	AuditRead(operation string, caller access.Caller, patients []record.Subject) error
-	// AuditWrite is like AuditRead, for a change.
-	AuditWrite(operation string, caller access.Caller, patients []record.Subject) error
+	// AuditWrite is like AuditRead, for a change. Make the change with the returned context, so that the entry
+	// survives the loss of this node.
+	AuditWrite(ctx context.Context, operation string, caller access.Caller,
+		patients []record.Subject) (context.Context, error)
 	// AuditErasure writes the audit entry for an erasure of a patient's records. If it fails, do not erase them.
 	AuditErasure(patient record.Subject, records int) error
 }

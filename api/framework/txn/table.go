@@ -65,7 +65,7 @@ func (t Table[T]) Value(rec record.Record) (T, error) {
 
 // Put stores a value, provided that the record has not changed since the snapshot, and returns the new version.
 func (t Table[T]) Put(tx *Tx, key record.Key, value T, postings ...record.Posting) uint64 {
-	version := tx.Version(key) + 1
+	version := tx.versionAfter(key, t.KeepHistory)
 	t.BlindPut(tx, key, version, value, postings...)
 	return version
 }

@@ -3,6 +3,7 @@ package txn
 import (
 	"cmp"
 	"iter"
+	"time"
 
 	"vertebra/storage/record"
 )
@@ -19,6 +20,8 @@ type Tx struct {
 	// versions indexes the first indexed entries of mutation.Reads. It is nil while a linear search is faster.
 	versions map[record.Key]uint64
 	indexed  int
+	// jumpTime is zero until a version has jumped; see NextVersion.
+	jumpTime time.Time
 	// err is the first failure of a write method. It fails the transaction.
 	err error
 }
@@ -149,9 +152,9 @@ func (tx *Tx) Tracked(key record.Key) (version uint64, ok bool) {
 }
 
 // Put writes a record, provided that it has not changed since the snapshot, and returns the new version. If
-// w.Version is 0, that is the current version plus one.
+// w.Version is 0, that is the current version plus one, or the result of [Tx.NextVersion] if w keeps the history.
 func (tx *Tx) Put(w record.Write) uint64 {
-	w.Version = cmp.Or(w.Version, tx.Version(w.Key)+1)
+	w.Version = cmp.Or(w.Version, tx.versionAfter(w.Key, w.KeepHistory))
 	tx.BlindWrite(w)
 	return w.Version
 }

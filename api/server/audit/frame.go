@@ -193,3 +193,6 @@ func isCheckpoint(body []byte, key ed25519.PublicKey, log string, before link) b
 	}
 	return isSigned(key, body[9:], signsCheckpoint, []byte(log), before[:], body[:9])
 }
+
+// isClosing reports whether the frame is the checkpoint with which a log was closed.
+func (f frame) isClosing() bool { return f.kind == kindCheckpoint && len(f.body) > 8 && f.body[8] == 1 }

@@ -67,6 +67,8 @@ type Log struct {
 	hasher *hasher
 	drafts sync.Pool
 	disk   disk
+	// crashed does not change after Open.
+	crashed bool
 	// retention is a time.Duration.
 	retention atomic.Int64
 

@@ -85,7 +85,7 @@ func Open(o Options) (_ *Log, err error) {
 	}
 	if l.progress.written < o.AtLeast {
 		l.logger().Error("THE AUDIT LOG LACKS FRAMES that the cluster has recorded; run vertebra audit verify", "log", o.Name, "after", l.progress.written, "through", o.AtLeast)
-		l.progress.written = o.AtLeast
+		l.progress.written, l.crashed = o.AtLeast, true
 	}
 	l.encoder.chain.number, l.encoder.chain.last = l.progress.written, l.progress.writtenLink
 	l.mu.Lock()
@@ -159,6 +159,7 @@ func (l *Log) recoverLast() error {
 			l.marked(f.kind, binary.BigEndian.Uint64(f.body))
 		}
 		l.progress.written, l.progress.writtenLink = f.number, f.link
+		l.crashed = !f.isClosing()
 		at += int64(f.size)
 	}
 	if rest := int64(len(data)) - at; rest > 0 {

@@ -268,7 +268,7 @@ func (v *verifier) frame(f frame) {
 	case f.kind == kindCheckpoint && !isCheckpoint(f.body, v.Key, v.Log, v.chained):
 		v.found(f.at, f.number, "the checkpoint's signature is wrong: lines %d to %d are not as they were signed", v.Signed+1, f.number-1)
 	}
-	v.Closed = f.kind == kindCheckpoint && len(f.body) > 8 && f.body[8] == 1
+	v.Closed = f.isClosing()
 	switch f.kind {
 	case kindCheckpoint:
 		v.Signed = f.number

@@ -2,7 +2,10 @@ package backend
 
 import (
 	"net"
+	"slices"
+	"time"
 
+	"vertebra/cluster/membership"
 	"vertebra/cluster/placement"
 )
 
@@ -16,6 +19,11 @@ type Member struct {
 	// Holds and Leads list the first and last slots of the shards that the node has a replica of, and that it leads.
 	Holds [][2]uint16 `json:"holds,omitempty"`
 	Leads [][2]uint16 `json:"leads,omitempty"`
+	// Server is the node's ID with its incarnation. LostSince is zero unless the cluster counts the node as lost.
+	Server    string    `json:"-"`
+	LostSince time.Time `json:"-"`
+	// Left means that the node has announced that it stops, and so has not crashed.
+	Left bool `json:"-"`
 }
 
 // Members implements Topology.
@@ -25,7 +33,15 @@ func (n Node) Members() []Member {
 		leaders[placement.ShardID(s.ID)] = s.Leader()
 	}
 	state := n.Control().Directory.Load()
-	return membersOf(state.Nodes, state.Placement, leaders)
+	members := membersOf(state.Nodes, state.Placement, leaders)
+	if gossip := n.Control().Connections.Gossip; gossip != nil {
+		for _, seen := range gossip.Members() {
+			if i := slices.IndexFunc(members, func(m Member) bool { return m.ID == seen.ID }); i >= 0 {
+				members[i].Left = seen.Liveness == membership.Gone
+			}
+		}
+	}
+	return members
 }
 
 // NodeIDs returns the IDs of the nodes that have not been removed.
@@ -46,6 +62,10 @@ func membersOf(nodes []placement.Node, p placement.Placement, leaders map[placem
 		}
 		a, server := n.Addresses, placement.Server{Node: n.ID, Incarnation: n.Incarnation}
 		m := Member{ID: n.ID, DataCentre: n.DataCentre, HTTP: clientAddress(a.HTTP, a), GRPC: clientAddress(a.GRPC, a)}
+		m.Server = server.String()
+		if n.State == placement.Lost {
+			m.LostSince = n.Since
+		}
 		for _, replica := range p.ReplicasOn(server) {
 			leader, isData := leaders[replica.Shard]
 			shard, placed := p.Shard(replica.Shard)

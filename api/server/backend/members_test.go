@@ -22,9 +22,9 @@ func TestMembersHaveClientAddressesAndSlots(t *testing.T) {
 		}
 	}
 	want := []Member{
-		{ID: "n1", HTTP: "pod:8080", GRPC: "pod:9090", Holds: [][2]uint16{{0, 99}}, Leads: [][2]uint16{{0, 99}}},
-		{ID: "n2", HTTP: "web:80", GRPC: "peer:9090", Holds: [][2]uint16{{0, 99}, {100, 4095}}},
-		{ID: "n3"},
+		{ID: "n1", Server: "n1@a", HTTP: "pod:8080", GRPC: "pod:9090", Holds: [][2]uint16{{0, 99}}, Leads: [][2]uint16{{0, 99}}},
+		{ID: "n2", Server: "n2@a", HTTP: "web:80", GRPC: "peer:9090", Holds: [][2]uint16{{0, 99}, {100, 4095}}},
+		{ID: "n3", Server: "n3@new"},
 	}
 	if got := membersOf(nodes, p, map[placement.ShardID]string{1: "n1@a", 2: ""}); !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)

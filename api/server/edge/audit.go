@@ -144,15 +144,25 @@ func (x *Exchange) source(balancers Balancers) string {
 
 // entry returns the audit entry for a request.
 func (e *Edge) entry(x *Exchange, op operation, failed *Failure) audit.Entry {
+	entry := e.entryOfCaller(x, op)
+	entry.Status, entry.Code = responseStatus(x, failed)
+	entry.Subjects, entry.Kinds = x.people, x.kinds
+	if len(entry.Subjects) == 0 {
+		entry.Subjects = x.named()
+	}
+	if x.caller != nil && x.caller.IsProxy() {
+		entry.SetProxy(x.caller.Proxy, x.caller.Patient)
+	}
+	return entry
+}
+
+// entryOfCaller returns the part of a request's entry that does not depend on its result.
+func (e *Edge) entryOfCaller(x *Exchange, op operation) audit.Entry {
 	from := x.root()
 	entry := audit.Entry{
 		Time: e.cluster.Now().UnixMicro(), Service: op.service, Operation: op.name, Changes: op.effect == writes,
 		Request: cmp.Or(x.auditRequestID, from.header(headerRequestID)), Source: from.source(e.balancers),
-		Reason: cmp.Or(x.reason, from.header(headerReason)), Subjects: x.people, Kinds: x.kinds,
-	}
-	entry.Status, entry.Code = responseStatus(x, failed)
-	if len(entry.Subjects) == 0 {
-		entry.Subjects = x.named()
+		Reason: cmp.Or(x.reason, from.header(headerReason)),
 	}
 	if x.caller != nil {
 		entry.Mode, entry.Application, entry.User = string(x.caller.Mode), x.caller.Application, x.caller.User

@@ -45,7 +45,11 @@ func (w auditedCluster) View(ctx context.Context, subject record.Subject, f clus
 // Update implements Cluster.
 func (w auditedCluster) Update(ctx context.Context, subject record.Subject, request record.RequestID, rule func(record.Reader) (record.Mutation, error)) (Commit, error) {
 	auditSubject(ctx, subject)
-	return w.Cluster.Update(ctx, subject, request, auditedRule(ctx, subject, rule))
+	rule = auditedRule(ctx, subject, rule)
+	if a := authorFor(ctx, subject); a != nil {
+		return a.update(ctx, w.Cluster, subject, request, rule)
+	}
+	return w.Cluster.Update(ctx, subject, request, rule)
 }
 
 // UpdateAll implements Cluster.
@@ -54,7 +58,14 @@ func (w auditedCluster) UpdateAll(ctx context.Context, asks []Transaction) []Tra
 		auditSubject(ctx, ask.Subject)
 		asks[i].Rule = auditedRule(ctx, ask.Subject, ask.Rule)
 	}
-	return w.Cluster.UpdateAll(ctx, asks)
+	if a := authorFor(ctx, ""); a != nil {
+		a.shareReceipts(w.Cluster, asks)
+	}
+	results := w.Cluster.UpdateAll(ctx, asks)
+	for i := range results {
+		results[i].TxnResult = withoutReceiptReplay(results[i].TxnResult)
+	}
+	return results
 }
 
 func auditedRule(ctx context.Context, subject record.Subject, rule func(record.Reader) (record.Mutation, error)) func(record.Reader) (record.Mutation, error) {
@@ -75,6 +86,9 @@ type auditedReader struct {
 	record.Reader
 	ctx context.Context // the request's context
 }
+
+// Era implements record.EraReader.
+func (v auditedReader) Era() uint64 { return record.EraOf(v.Reader) }
 
 // Get implements record.Reader.
 func (v auditedReader) Get(key record.Key) (record.Record, bool, error) {

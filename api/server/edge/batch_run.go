@@ -265,7 +265,8 @@ func (s *batches) decideTogether(ctx context.Context, numbers []int, tasks []tas
 	}
 	in, refused := s.edge.admit(ctx, ticket{classWrite, tasks[numbers[0]].call.caller.Application, len(numbers)})
 	defer in.leave()
-	admitted := in.place.Context(ctx)
+	first := tasks[numbers[0]].call // the tasks differ only in their patients
+	admitted := s.edge.withAuthor(in.place.Context(ctx), first.Exchange, first.operation)
 	ctx, cancel := context.WithTimeout(admitted, s.edge.limits.Wait)
 	defer cancel()
 	if refused == nil {

@@ -75,6 +75,8 @@ type Edge struct {
 	pages map[string]Page
 	// members lists the nodes of the cluster.
 	members func() []backend.Member
+	// receipts is nil unless the audit log is shipped.
+	receipts *receiptIssuer
 	// audit is Config.Audit. entries pools the slices in which batches collect their entries.
 	audit   AuditLog
 	entries sync.Pool
@@ -137,7 +139,7 @@ func New(c Config) *Edge {
 		e.links = func() string { return "https://api.service.nhs.uk" }
 	}
 	if c.Audit != nil {
-		e.audit, e.cluster = c.Audit, auditedCluster{c.Cluster}
+		e.audit, e.receipts, e.cluster = c.Audit, newReceiptIssuer(c.Audit), auditedCluster{c.Cluster}
 	}
 	if e.log == nil {
 		e.log = slog.New(slog.DiscardHandler)
@@ -278,6 +280,7 @@ func (e *Edge) begin(ctx context.Context, x *Exchange, op operation) (context.Co
 		if at, _ := ctx.Value(exchangeKey{}).(*Exchange); at != x && !x.batched {
 			ctx = withExchange(ctx, x) // so that reads reach its audit entry
 		}
+		ctx = e.withAuthor(ctx, x, op)
 	}
 	ctx, cancel := context.WithTimeout(ctx, syncWait(x.header(headerSyncWait), e.limits.Wait))
 	return ctx, func(panicking any, failure *Failure) *Failure {

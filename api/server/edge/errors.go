@@ -201,6 +201,7 @@ func (all Services) Errors() []service.ErrorMapping {
 		{Name: "access.ErrBadKeySet", Is: service.Equals(access.ErrBadKeySet), Fault: true},
 		{Name: "access.ErrBadClient", Is: service.Equals(access.ErrBadClient), Issue: always(issues.WithStatus(http.StatusBadRequest, "invalid", "The application cannot be registered"))},
 		{Name: "audit.ErrUnwritable", Is: service.Equals(audit.ErrUnwritable), Issue: always(issues.ServiceUnavailable()), Retry: soon},
+		{Name: "audit.ErrNoLog", Is: service.Equals(audit.ErrNoLog), Fault: true},
 		{Name: "audit.ErrCorrupt", Is: service.Equals(audit.ErrCorrupt), Code: codes.DataLoss, Fault: true},
 		{Name: "cluster.ErrDamaged", Is: service.Equals(cluster.ErrDamaged), Code: codes.DataLoss, Fault: true},
 		{Name: "index.ErrDamaged", Is: service.Equals(index.ErrDamaged), Code: codes.DataLoss, Fault: true},

@@ -88,7 +88,7 @@ func (o operators) accounted(calls http.Handler) http.Handler {
 			o.WriteError(w, err)
 			return
 		}
-		calls.ServeHTTP(resp, r.WithContext(withExchange(r.Context(), x)))
+		calls.ServeHTTP(resp, r.WithContext(e.withAuthor(withExchange(r.Context(), x), x, op)))
 	})
 }
 

@@ -271,12 +271,14 @@ func (s *serviceHost) Snapshots() service.Snapshots {
 
 // AuditRead implements service.Server.
 func (s *serviceHost) AuditRead(operation string, caller access.Caller, people []record.Subject) error {
-	return s.account(operation, reads, caller, people)
+	return s.account(s.entryFor(operation, reads, caller, people))
 }
 
 // AuditWrite implements service.Server.
-func (s *serviceHost) AuditWrite(operation string, caller access.Caller, people []record.Subject) error {
-	return s.account(operation, writes, caller, people)
+func (s *serviceHost) AuditWrite(ctx context.Context, operation string, caller access.Caller,
+	people []record.Subject) (context.Context, error) {
+	entry := s.entryFor(operation, writes, caller, people)
+	return s.edge.withEntry(ctx, entry), s.account(entry)
 }
 
 // AuditErasure implements service.Server.
@@ -290,15 +292,20 @@ func (s *serviceHost) AuditErasure(patient record.Subject, records int) error {
 	})
 }
 
-func (s *serviceHost) account(operation string, does effect, caller access.Caller, people []record.Subject) error {
-	if s.edge.audit == nil || len(people) == 0 {
+func (s *serviceHost) account(entry audit.Entry) error {
+	if s.edge.audit == nil || len(entry.Subjects) == 0 {
 		return nil
 	}
-	return s.edge.audit.Append(audit.Entry{
+	return s.edge.audit.Append(entry)
+}
+
+// entryFor returns the entry for an access outside a request.
+func (s *serviceHost) entryFor(operation string, does effect, caller access.Caller, people []record.Subject) audit.Entry {
+	return audit.Entry{
 		Time: s.edge.cluster.Now().UnixMicro(), Service: s.Name, Operation: operation, Changes: does == writes, Status: http.StatusOK,
 		Mode: string(caller.Mode), Application: caller.Application, Organisation: caller.Organisation,
 		Subjects: slices.Compact(slices.Sorted(slices.Values(people))),
-	})
+	}
 }
 
 // BaseURL implements service.Server.

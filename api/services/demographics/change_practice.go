@@ -82,10 +82,10 @@ func ChangePractice(tx *txn.Tx, practice string, address *fhir.Value, now time.T
 	if err := u.assignItemIDs(); err != nil {
 		return err
 	}
-	meta := cmp.Or(tree.Get("meta"), fhir.NewObject())
-	meta.Set("versionId", fhir.NewString(strconv.FormatUint(rec.Version+1, 10)))
+	meta, version := cmp.Or(tree.Get("meta"), fhir.NewObject()), tx.NextVersion(rec.Key, rec.Version)
+	meta.Set("versionId", fhir.NewString(strconv.FormatUint(version, 10)))
 	tree.Set("meta", meta)
-	tx.Emit(facts(n, rec.Version+1, u.before, tree, people.Status{}, people.Status{}, now)...)
+	tx.Emit(facts(n, version, u.before, tree, people.Status{}, people.Status{}, now)...)
 	_, err = u.req.decide(tx, n, rec, tree.JSON())
 	return err
 }

@@ -150,7 +150,7 @@ func ReplaceCoverage(tx *txn.Tx, req CoverageRequest) (fhir.Response, error) {
 	if err := checkVersion(req.IfMatch, c.version); err != nil {
 		return fhir.Response{}, err
 	}
-	c.version++
+	c.version = tx.NextVersion(coverageKey(n), c.version)
 	write := record.Write{Key: coverageKey(n), Version: c.version, KeepHistory: true, Body: storedCoverage(resource).JSON()}
 	tx.Put(write)
 	outcome := record.Outcome{Status: 201, Version: c.version, Subject: record.Subject(n)}

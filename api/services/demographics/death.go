@@ -39,7 +39,7 @@ func newDeathNotification(code string, now time.Time) *fhir.Value {
 // notifyDeath replaces the date of death and the death notification, and emits the resulting events.
 func notifyDeath(tx *txn.Tx, patient record.Record, code, date string, now time.Time) error {
 	notification := newDeathNotification(code, now)
-	p, err := rewrite(tx, patient, patient.Version+1, func(tree *fhir.Value, register *Register) {
+	p, err := rewrite(tx, patient, tx.NextVersion(patient.Key, patient.Version), func(tree *fhir.Value, register *Register) {
 		setDeath(tree, date, notification)
 		register.DeathFrom = ""
 	})

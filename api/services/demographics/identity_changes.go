@@ -116,7 +116,7 @@ func restate(tx *txn.Tx, now time.Time, change func(*fhir.Value, *Person)) (err 
 		return fmt.Errorf("demographics: stored Patient: %w", err)
 	}
 	before := patient.Clone()
-	p.Status, p.Version = was.Status, p.Before.Version+1
+	p.Status, p.Version = was.Status, tx.NextVersion(p.Before.Key, p.Before.Version)
 	change(patient, &p)
 	if p.Status == was.Status && fhir.Equal(before, patient) {
 		return nil

@@ -69,7 +69,7 @@ func (s Seed) replace(tx *txn.Tx, old record.Record) (fhir.Response, error) {
 		return fhir.Response{Status: 200, Version: p.Version, Body: s.body(p.Version)}, s.remember(tx, p, 0)
 	}
 
-	p.Version++
+	p.Version = tx.NextVersion(old.Key, old.Version)
 	p.Body = s.body(p.Version)
 	writes, err := PersonWrites(p)
 	if err != nil {
@@ -90,7 +90,10 @@ func (s Seed) replace(tx *txn.Tx, old record.Record) (fhir.Response, error) {
 
 // create stores the seed as a new patient.
 func (s Seed) create(tx *txn.Tx) (fhir.Response, error) {
-	p := Person{Number: s.number, Version: max(s.version, 1), Register: s.register, Status: s.status, tidy: true}
+	p := Person{Number: s.number, Version: s.version, Register: s.register, Status: s.status, tidy: true}
+	if p.Version == 0 {
+		p.Version = tx.FirstVersion()
+	}
 	p.Body = s.body(p.Version)
 	writes, err := PersonWrites(p)
 	if err != nil {

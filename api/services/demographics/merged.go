@@ -93,10 +93,10 @@ func (s Seed) raise(tx *txn.Tx, rec record.Record, stays bool) error {
 	if err != nil {
 		return err
 	}
-	security, version := standing.Security.Stricter(s.noted.security), rec.Version+1
+	security, version := standing.Security.Stricter(s.noted.security), tx.NextVersion(rec.Key, rec.Version)
 	outgrown := stays && rec.Version <= s.noted.read
 	if outgrown {
-		version = s.noted.read + 1
+		version = max(version, s.noted.read+1)
 	}
 	dies := s.noted.death.isSet() && !people.DeathOf(rec.Body).Dead
 	changed := dies || security != standing.Security

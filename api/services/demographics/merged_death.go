@@ -149,7 +149,7 @@ func replaceInheritedDeath(tx *txn.Tx, from fhir.Number, next recordedDeath, now
 	case !next.isSet():
 		return WithdrawDeath(tx, patient, now)
 	}
-	p, err := rewrite(tx, patient, patient.Version+1, next.set)
+	p, err := rewrite(tx, patient, tx.NextVersion(patient.Key, patient.Version), next.set)
 	if err != nil || p.Status.State != people.Live {
 		return err
 	}

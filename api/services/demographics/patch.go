@@ -59,14 +59,15 @@ func (req PatchRequest) Rule(tx *txn.Tx) (fhir.Response, error) {
 	if a.Security != people.Unrestricted && !req.Caller.Privileged {
 		return fhir.Response{}, issues.ForbiddenUpdate("updates to a restricted patient are not permitted")
 	}
-	before, after, err := patched(rec, a.Security, patches, req)
+	version := tx.NextVersion(rec.Key, rec.Version)
+	before, after, err := patched(rec, version, a.Security, patches, req)
 	if a.Security != people.Unrestricted {
 		err = withoutDiagnostics(err)
 	}
 	if err != nil {
 		return fhir.Response{}, err
 	}
-	tx.Emit(facts(n, rec.Version+1, before, after, people.Status{}, people.Status{}, req.Now)...)
+	tx.Emit(facts(n, version, before, after, people.Status{}, people.Status{}, req.Now)...)
 	return req.decide(tx, n, rec, after.JSON())
 }
 
@@ -99,7 +100,7 @@ func (req *PatchRequest) admit() (fhir.Number, error) {
 }
 
 // patched returns a stored Patient and its next version.
-func patched(rec record.Record, of people.Security, patches []*fhir.Value, req PatchRequest) (before, after *fhir.Value, err error) {
+func patched(rec record.Record, version uint64, of people.Security, patches []*fhir.Value, req PatchRequest) (before, after *fhir.Value, err error) {
 	// The public API validates every op before any path.
 	for i, p := range patches {
 		if err := checkOp(p, strconv.Itoa(i)); err != nil {
@@ -145,7 +146,7 @@ func patched(rec record.Record, of people.Security, patches []*fhir.Value, req P
 		meta = fhir.NewObject()
 		tree.Set("meta", meta)
 	}
-	meta.Set("versionId", fhir.NewString(strconv.FormatUint(rec.Version+1, 10)))
+	meta.Set("versionId", fhir.NewString(strconv.FormatUint(version, 10)))
 	return u.before, tree, nil
 }
 
@@ -161,7 +162,7 @@ func (req *PatchRequest) decide(tx *txn.Tx, n fhir.Number, rec record.Record, bo
 		return fhir.Response{}, err
 	}
 	next := Person{
-		Number: n, Version: rec.Version + 1, Body: body, Now: req.Now,
+		Number: n, Version: tx.NextVersion(rec.Key, rec.Version), Body: body, Now: req.Now,
 		Register: register, Before: rec, RegisterBefore: stored, keepsFormer: true,
 	}
 	writes, err := PersonWrites(next)

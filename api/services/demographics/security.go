@@ -159,6 +159,6 @@ func Restrict(tx *txn.Tx, n fhir.Number, as people.Security) error {
 	if err != nil || standing.Security.Stricter(as) == standing.Security {
 		return err
 	}
-	_, err = rewrite(tx, rec, rec.Version+1, relabelled(standing.Security, as))
+	_, err = rewrite(tx, rec, tx.NextVersion(rec.Key, rec.Version), relabelled(standing.Security, as))
 	return err
 }

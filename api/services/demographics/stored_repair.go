@@ -31,7 +31,7 @@ func Repair(tx *txn.Tx, n fhir.Number) error {
 	if err != nil || !found || IsNormalised(rec) {
 		return err
 	}
-	_, err = rewrite(tx, rec, rec.Version+1, repair)
+	_, err = rewrite(tx, rec, tx.NextVersion(rec.Key, rec.Version), repair)
 	return err
 }
 

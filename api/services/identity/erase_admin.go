@@ -209,7 +209,7 @@ func (s *server) erase(ctx context.Context, _ url.Values, body io.Reader) (any, 
 	plan, failed := s.planErasure(ctx, n)
 	plan.op.Erasure = public
 	if failed == nil {
-		failed = s.admitErasure(plan, code, public+" "+reason)
+		failed = s.admitErasure(ctx, plan, code, public+" "+reason)
 	}
 	p := &planner{server: s, store: s.env.Store, op: plan.op}
 	p.op.By = attribution{Reason: reason, At: s.env.Now().UTC()}
@@ -227,7 +227,7 @@ func (s *server) erase(ctx context.Context, _ url.Values, body io.Reader) (any, 
 
 // admitErasure checks that the operator has confirmed this plan, and writes the audit entry. That entry precedes the
 // erasure, whereas a crash could lose the request's own.
-func (s *server) admitErasure(plan erasurePlan, code, target string) error {
+func (s *server) admitErasure(ctx context.Context, plan erasurePlan, code, target string) error {
 	switch {
 	case len(plan.Holds) > 0:
 		return rest.Error(409, "conflict", "The person is under a legal hold, so nothing was erased")
@@ -241,5 +241,6 @@ func (s *server) admitErasure(plan erasurePlan, code, target string) error {
 	for _, n := range plan.op.numbers() {
 		subjects = append(subjects, record.Subject(n))
 	}
-	return s.env.Server.AuditWrite("ErasePerson "+target, operator(), subjects)
+	_, err := s.env.Server.AuditWrite(ctx, "ErasePerson "+target, operator(), subjects) // the request has its own receipt
+	return err
 }

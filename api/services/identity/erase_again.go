@@ -71,7 +71,7 @@ func (s *server) eraseAgain(ctx context.Context, n fhir.Number) error {
 	subject := record.Subject(n)
 	erased, err := isErased(ctx, s.env.Store, n)
 	if err == nil && !erased {
-		err = s.env.Server.AuditWrite("EraseAgain", operator(), []record.Subject{subject})
+		ctx, err = s.env.Server.AuditWrite(ctx, "EraseAgain", operator(), []record.Subject{subject})
 	}
 	if err == nil {
 		err = s.freeAbandonedLock(ctx, subject)
@@ -168,7 +168,8 @@ func (s *server) separate(ctx context.Context, n fhir.Number, security people.Se
 	if err := s.freeAbandonedLock(ctx, subject); err != nil {
 		return err
 	}
-	if err := s.env.Server.AuditWrite("UnmergeAgain "+e.ID, operator(), []record.Subject{subject}); err != nil {
+	ctx, err = s.env.Server.AuditWrite(ctx, "UnmergeAgain "+e.ID, operator(), []record.Subject{subject})
+	if err != nil {
 		return err
 	}
 	now := s.env.Now()

@@ -84,7 +84,7 @@ func releaseVaccinations(ctx context.Context, store service.Store, n fhir.Number
 				}
 				resource, err := rest.Decode(s.record.Body)
 				if err == nil && approved.Apply(resource) {
-					s.version++
+					s.version = tx.NextVersion(key, s.version)
 					resource.Get("meta").Set("versionId", fhir.NewString(strconv.FormatUint(s.version, 10)))
 					s.record.Body = rest.CopyJSON(resource)
 					vaccinations.Put(tx, key, s)

@@ -122,7 +122,7 @@ func (ch *change) write(tx *txn.Tx, old vaccination, d *draft, status int) error
 			hidden := ch.holder.Restrictions.For(ch.call.Caller())
 			d = &draft{immunizationRule.Restore(hidden, stored, d.resource), d.person, d.vaccine}
 		}
-		next.version++
+		next.version = tx.NextVersion(next.record.Key, next.version)
 		next.identifier, next.vaccine = identifierOf(d.resource).name().ID, d.vaccine
 		next.occurrence = d.resource.Get("occurrenceDateTime").Str()
 		next.record.Body = d.stamped(old.id(), next.version).JSON()

@@ -100,6 +100,6 @@ func retireImplants(tx *txn.Tx, _ time.Time) (more bool, err error) {
 
 // putNextVersion stores a resource without changing its meta.lastUpdated, which would date the change of identity.
 func putNextVersion(tx *txn.Tx, key record.Key, resource *fhir.Value) {
-	resource.Get("meta").Set("versionId", fhir.NewString(strconv.FormatUint(tx.Version(key)+1, 10)))
+	resource.Get("meta").Set("versionId", fhir.NewString(strconv.FormatUint(tx.NextVersion(key, tx.Version(key)), 10)))
 	tx.Put(record.Write{Key: key, KeepHistory: true, Body: rest.CopyJSON(resource)})
 }

@@ -122,9 +122,8 @@ func (s *server) write(ctx context.Context, c service.Call, ch change, request r
 		ch.resource.Set("source", rest.Reference(rest.OrganisationSystem, organisation))
 	}
 	ch.resource.Get("subject").Get("identifier").Set("value", fhir.NewString(string(ch.key.Subject)))
-	rest.Stamp(ch.resource, ch.key.Rest, ch.replaces+1, s.env.Now())
-	body := ch.resource.JSON()
-	outcome := record.Outcome{Status: 200, Version: ch.replaces + 1, Subject: ch.key.Subject, Note: []byte(ch.key.Rest)}
+	now := s.env.Now()
+	outcome := record.Outcome{Status: 200, Subject: ch.key.Subject, Note: []byte(ch.key.Rest)}
 	if ch.replaces == 0 {
 		outcome.Status = 201
 	}
@@ -137,6 +136,9 @@ func (s *server) write(ctx context.Context, c service.Call, ch change, request r
 		return response, err
 	}
 	return ch.order.Write(ctx, fhir.Number(ch.key.Subject), func(tx *txn.Tx) (fhir.Response, error) {
+		outcome.Version = tx.NextVersion(ch.key, ch.replaces)
+		rest.Stamp(ch.resource, ch.key.Rest, outcome.Version, now)
+		body := ch.resource.JSON()
 		if err := ch.store(tx, body); err != nil {
 			return fhir.Response{}, err
 		}

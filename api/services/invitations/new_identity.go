@@ -40,7 +40,7 @@ func releasePreferences(ctx context.Context, store service.Store, n fhir.Number,
 			changed = changed || p.Declined[i] != category
 		}
 		if changed {
-			p.Version = version + 1
+			p.Version = tx.NextVersion(keyOf(n), version)
 			table.Put(tx, keyOf(n), p)
 		}
 		return err

@@ -185,7 +185,7 @@ func reapplyRefusals(tx *txn.Tx, later record.Record) error {
 	before := len(p.Declined)
 	p.decline(newest.Declined...)
 	if err == nil && len(p.Declined) > before {
-		p.Version, p.Changed = max(p.Version, later.Version)+1, newest.Changed
+		p.Version, p.Changed = tx.NextVersion(later.Key, max(p.Version, later.Version)), newest.Changed
 		table.BlindPut(tx, later.Key, p.Version, p)
 	}
 	return err

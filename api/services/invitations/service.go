@@ -96,7 +96,7 @@ func (s *server) update(ctx context.Context, c service.Call, ch *ordering.Change
 		return none, rest.Invalid("Consent.patient is not the patient in the URL")
 	}
 	under, _ := fhir.ParseNumber(path) // load has checked it
-	next.Version, next.Changed = max(version, all[under].Version)+1, s.env.Now()
+	next.Changed = s.env.Now()
 	next.Replaces = map[fhir.Number]uint64{}
 	for n, old := range all {
 		if n != under {
@@ -110,6 +110,10 @@ func (s *server) update(ctx context.Context, c service.Call, ch *ordering.Change
 	return ch.Write(ctx, under, func(tx *txn.Tx) (fhir.Response, error) {
 		if all.combined(patient.Number).Version != version || tx.Version(key) != all[under].Version {
 			return none, rest.Stale()
+		}
+		next.Version = tx.FirstVersion()
+		if last := max(version, all[under].Version); last > 0 {
+			next.Version = tx.NextVersion(key, last)
 		}
 		table.BlindPut(tx, key, next.Version, next)
 		tx.SetOutcome(request, record.Outcome{Status: 200, Version: next.Version, Subject: key.Subject})

@@ -105,7 +105,7 @@ func Change(tx *txn.Tx, u Update, request record.RequestID, now time.Time) (fhir
 // put stores the Consent as the next version of its patient's preference.
 func (f form) put(tx *txn.Tx, id ID, now time.Time) (version uint64, body []byte) {
 	key := consentKey(record.Subject(f.person))
-	body = f.stored(id, tx.Version(key)+1, now)
+	body = f.stored(id, tx.NextVersion(key, tx.Version(key)), now)
 	return tx.Put(record.Write{Key: key, KeepHistory: true, Attributes: attributes(f.optedOut, id), Body: body}), body
 }
 

@@ -221,7 +221,7 @@ func (r role) put(tx *txn.Tx, review time.Time) {
 
 // save stores a new or changed role of the two people, and emits its signal. Either is the zero person if unknown.
 func (r role) save(tx *txn.Tx, patient, proxy person, now time.Time) error {
-	version, stamp := strconv.FormatUint(tx.Version(r.key)+1, 10), string(fhir.AppendTimestamp(nil, now))
+	version, stamp := strconv.FormatUint(tx.NextVersion(r.key, tx.Version(r.key)), 10), string(fhir.AppendTimestamp(nil, now))
 	r.consent.Set("id", fhir.NewString(r.id()))
 	meta := objectIn(r.consent, "meta")
 	meta.Set("versionId", fhir.NewString(version))

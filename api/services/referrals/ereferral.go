@@ -93,7 +93,7 @@ func (s state) checkBookable(by side) error {
 		return invalidState("The referral has a booking. Cancel that first")
 	case s.Choice.State == stateRejected && by != sender:
 		return invalidState("Only the referrer can book a rejected referral")
-	case s.Version >= maxVersions:
+	case s.changes() >= maxVersions:
 		return inappropriateValue("incomingReferral", "has changed too often to be booked again").
 			WithLimit(maxVersions, "versions of a referral")
 	}

@@ -103,7 +103,7 @@ func (s *ersServer) commitChange(ctx context.Context, w ersWrite, old, next epis
 	// A replayed response has an earlier version, and is about another booking. If this fails, a follow-up task frees
 	// the slot.
 	slot := old.Booking.slotKey()
-	if err == nil && next.Released && resp.Version == old.Referral.Version+1 {
+	if err == nil && next.Released && resp.Version > old.Referral.Version {
 		_ = w.Store().Update(ctx, slot.Subject, endHold(slot, old.Booking.ID, false))
 	}
 	return resp, err

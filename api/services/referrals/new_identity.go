@@ -113,6 +113,7 @@ func (n Config) copyOf(c *carry.Carrier, old state) (next state, err error) {
 		return name.ID, err
 	}
 	next = old
+	next.Skipped = 0
 	next.Number, next.Version, next.Content, next.Adopted, next.Pointer = string(to), 1, 1, false, ""
 	if next.ID, err = newID(old.ID); err == nil && old.BasedOn != "" {
 		next.BasedOn, err = newID(old.BasedOn)
@@ -163,14 +164,15 @@ func releaseRecords(ctx context.Context, store service.Store, n fhir.Number, app
 			if s.hasChoice() {
 				d.Reason, d.Comments = approved.Text(d.Reason), approved.Text(d.Comments)
 				if *d != withheld {
-					s.Version++
+					s.follow(tx, s)
 					tx.Put(s.write())
 				}
 				return nil
 			}
 			content, err := s.content(tx.Untracked())
 			if err == nil && approved.Apply(content) {
-				s.Version, s.Content = s.Version+1, s.Version+1
+				s.follow(tx, s)
+				s.Content = s.Version
 				tx.BlindWrite(record.Write{Key: s.contentKey(), Version: 1, Body: rest.CopyJSON(content)})
 				tx.Put(s.write())
 			}
@@ -186,6 +188,6 @@ func (n Config) retire(tx *txn.Tx, now time.Time) (more bool, err error) {
 		if old.hasChoice() {
 			next.cancel(decision{By: sender}, now)
 		}
-		return n.save(tx, state{Version: old.Version}, &next, now)
+		return n.save(tx, state{Version: old.Version, Skipped: old.Skipped}, &next, now)
 	})
 }

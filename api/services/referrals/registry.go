@@ -118,9 +118,10 @@ func (s registryKind) replace(tx *txn.Tx, id string, next *fhir.Value, now time.
 	}
 	write := record.Write{Key: s.byID(id)}
 	if next != nil {
-		next = stamp(next, id, fhir.Object("versionId", strconv.FormatUint(version+1, 10), "lastUpdated", timestamp(now)))
+		version = tx.NextVersion(write.Key, version)
+		next = stamp(next, id, fhir.Object("versionId", strconv.FormatUint(version, 10), "lastUpdated", timestamp(now)))
 		validate.DropActiveNarratives(next)
-		write.Version, write.Body = version+1, next.JSON()
+		write.Version, write.Body = version, next.JSON()
 	} else if s == services {
 		dos.DeleteCapacity(tx, id)
 	}

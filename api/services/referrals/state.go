@@ -38,6 +38,8 @@ type state struct {
 	// Version is 0 for an absent record. Content is the version at which the resource was last replaced.
 	Version uint64 `json:"version"`
 	Content uint64 `json:"content"`
+	// Skipped counts the version numbers that were left out after restores.
+	Skipped uint64 `json:"skipped,omitempty"`
 	// LastUpdated is meta.lastUpdated, which the client may supply. Created and Changed are in cluster time.
 	LastUpdated string    `json:"lastUpdated"`
 	Created     time.Time `json:"created"`
@@ -210,10 +212,20 @@ func (s *state) touch(now time.Time) {
 	s.LastUpdated = timestamp(now)
 }
 
+// follow gives the state the version after that of old.
+func (s *state) follow(tx *txn.Tx, old state) {
+	s.Version = tx.NextVersion(stateKey(s.person(), s.ID), old.Version)
+	s.Skipped = old.Skipped + s.Version - old.Version - 1
+}
+
+// changes returns the number of versions that the record has had.
+func (s state) changes() uint64 { return s.Version - s.Skipped }
+
 // save stores next as the version after old. If the new status ends the record, it also removes the pointer and
 // schedules the release of the slot.
 func (n Config) save(tx *txn.Tx, old state, next *state, now time.Time) error {
-	next.Version, next.Changed = old.Version+1, now
+	next.follow(tx, old)
+	next.Changed = now
 	if next.Pointer != "" && !next.current() {
 		if err := n.Pointers.Remove(tx, next.person(), next.Pointer); err != nil {
 			return err
@@ -258,7 +270,8 @@ func (s state) write() record.Write {
 func (n Config) expire(tx *txn.Tx, key record.Key, now time.Time) error {
 	s, err := loadState(tx, key.Subject, key.Rest)
 	if err == nil && !s.Choice.ListedUntil.IsZero() {
-		s.Version, s.Choice.ListedUntil = s.Version+1, time.Time{}
+		s.follow(tx, s)
+		s.Choice.ListedUntil = time.Time{}
 		tx.Put(s.write())
 		return nil
 	}

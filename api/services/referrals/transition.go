@@ -537,7 +537,7 @@ func (t *transition) advance(old state, c *call) (state, error) {
 		return next, errMoved
 	case !among(t.step.from, old.Status):
 		return next, conflict("The " + t.kind + " is " + old.Status + ", and cannot become " + t.status)
-	case old.Version >= maxVersions && among(t.step.from, t.status):
+	case old.changes() >= maxVersions && among(t.step.from, t.status):
 		return next, tooMany(maxVersions, "changes of one "+t.kind+" that do not end it")
 	case t.event == referralResponse:
 		next.FirstRequest = cmp.Or(old.FirstRequest, t.next.FirstRequest)

@@ -136,7 +136,7 @@ func (t task) deadline() (time.Time, bool) {
 // the one named by actor. The transaction must have read the subject's Tasks.
 func (t task) save(tx *txn.Tx, survivor fhir.Number, actor string, now time.Time) task {
 	t = t.with("lastModified", rest.Instant(now))
-	t.version, t.under = t.version+1, tx.Subject()
+	t.version, t.under = tx.NextVersion(tasks.Key(tx.Subject(), t.id), t.version), tx.Subject()
 	t.resource.Get("for").Get("identifier").Set("value", fhir.NewString(string(survivor)))
 	rest.Stamp(t.resource, t.id, t.version, now)
 	var timers []record.Posting

@@ -218,7 +218,11 @@ func (m *match) readEvidence(r, untracked record.Reader, withOriginals bool) err
 	}
 	earlier := m.result
 	for earlier.Version = 1; earlier.Version < m.Version; earlier.Version++ {
-		if earlier.Version > maxEarlierVersions {
+		_, exists, err := untracked.Get(earlier.documentKey()) // versions jump after a restore
+		if err != nil {
+			return err
+		}
+		if !exists || earlier.Version > maxEarlierVersions {
 			m.originals = append(m.originals, "unknown")
 			break
 		}

@@ -66,7 +66,7 @@ func releaseResults(ctx context.Context, store service.Store, n fhir.Number, app
 			}
 			bundle, err := res.parsedDocument(tx.Untracked(), nil)
 			if err == nil && approved.Apply(bundle) {
-				res.Version++
+				res.Version = tx.NextVersion(key, res.Version)
 				res.putCopy(tx, bundle)
 			}
 			return err

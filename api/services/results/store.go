@@ -147,7 +147,8 @@ func (u *upload) store(tx *txn.Tx, newID alias.Name, now time.Time) (res result,
 			changed = res.contentChanged()
 		}
 	}
-	res.Version, res.Last, res.Changed, res.Sender = res.Version+1, now, changed, u.lineage.Own
+	res.Version = tx.NextVersion(results.Key(tx.Subject(), res.ID), res.Version)
+	res.Last, res.Changed, res.Sender = now, changed, u.lineage.Own
 	res.describe(u.document)
 	results.Put(tx, results.Key(tx.Subject(), res.ID), res)
 	tx.BlindWrite(record.Write{Key: res.documentKey(), Version: 1, Body: u.stamped(res)})

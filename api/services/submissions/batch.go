@@ -175,7 +175,7 @@ func (s *server) settle(ctx context.Context, claims []*claim, from sender) error
 			touched = append(touched, record.Subject(p.person))
 		}
 	}
-	if err := s.env.Server.AuditWrite("Submit", from.caller(), touched); err != nil {
+	if ctx, err = s.env.Server.AuditWrite(ctx, "Submit", from.caller(), touched); err != nil {
 		return err
 	}
 	for _, placements := range [...][]placement{all[:len(removals)], all[len(removals):]} {

@@ -36,8 +36,11 @@ type unreliable struct {
 	after func()
 }
 
-func (*unreliable) Now() time.Time                                           { return noon }
-func (*unreliable) AuditWrite(string, access.Caller, []record.Subject) error { return nil }
+func (*unreliable) Now() time.Time { return noon }
+
+func (*unreliable) AuditWrite(ctx context.Context, _ string, _ access.Caller, _ []record.Subject) (context.Context, error) {
+	return ctx, nil
+}
 
 func (u *unreliable) Within(time.Duration) people.ViewFunc {
 	return func(_ context.Context, _ record.Subject, look func(record.Reader) error) error { return look(u.shelf) }

@@ -31,7 +31,8 @@ import (
 func AuditCommand(p *cli.Program) *cobra.Command {
 	o := &adminapi.Operator{Program: p}
 	cmd := cli.Group("audit", "Query, export, verify and archive the audit log",
-		auditPersonCommand(o), auditUserCommand(o), auditExportCommand(o), auditVerifyCommand(o), auditArchiveCommand(o))
+		auditPersonCommand(o), auditUserCommand(o), auditExportCommand(o), auditVerifyCommand(o), auditArchiveCommand(o),
+		auditShipCommand(o))
 	o.Flags(cmd.PersistentFlags())
 	return cmd
 }
@@ -239,9 +240,9 @@ func checkDecryptable(fs storage.FS, keys *sealed.Keyring, folder string) error 
 	_, err := sealed.Check(fs, keys, true, folder)
 	switch {
 	case errors.Is(err, sealed.ErrNoKey):
-		return cli.UsageError(errors.New("audit verify: the data directory is encrypted: give --" + cli.KeyFileFlag))
+		return cli.UsageError(errors.New("audit: the data directory is encrypted: give --" + cli.KeyFileFlag))
 	case errors.Is(err, sealed.ErrWrongKey), errors.Is(err, sealed.ErrVersionMissing):
-		return cli.UsageError(fmt.Errorf("audit verify: %w", err))
+		return cli.UsageError(fmt.Errorf("audit: %w", err))
 	}
 	return nil // verification reports any other problem
 }

@@ -26,6 +26,7 @@ const AuditDir = "audit"
 type auditLogger struct {
 	local   *audit.Log
 	shipper *archive.Shipper
+	former  formerLogs
 	stop    context.CancelFunc
 	work    sync.WaitGroup
 }
@@ -51,11 +52,12 @@ func openAuditLog(ctx context.Context, node *cluster.Node, s Settings, with Deps
 		with.Log.Warn(warning)
 	}
 	log.SetRetention(s.AuditRetention) // before any entry can expire
-	a := &auditLogger{local: log}
+	a := &auditLogger{local: log, former: formerLogs{cluster: over, current: log, log: with.Log}}
 	shipping, stop := context.WithCancel(context.Background())
 	a.stop = stop
 	a.shipper = &archive.Shipper{
 		Cluster: over, Log: log, Keep: s.AuditRetention, KeepLocal: s.AuditLocal, Logger: with.Log,
+		Before: func(ctx context.Context) { a.former.shipSetAside(ctx, node.Disk(), s.Data) },
 	}
 	a.work.Go(func() { a.shipper.Run(shipping) })
 	return a, nil

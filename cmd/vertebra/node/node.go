@@ -214,7 +214,7 @@ func (p *ports) open(s Settings, with Deps) error {
 		return err
 	}
 	p.tokens = tokens
-	p.operator = withDataCheck(p.node, edge.Operator(backupCalls(p.node.Backups())...))
+	p.operator = withDataCheck(p.node, edge.Operator(append(backupCalls(p.node.Backups()), p.accesses.calls()...)...))
 	services, err := edge.Handler()
 	if err != nil {
 		return err

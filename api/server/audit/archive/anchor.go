@@ -22,7 +22,15 @@ type Anchor struct {
 	Key    string `json:"key"`
 	Number uint64 `json:"number"`
 	Link   string `json:"link"`
+	// Shipped is a sequence number up to which the shards have the log's entries, and CompleteTo a time up to which they
+	// have those of all its changes, in Unix microseconds. Both are 0 in the anchors of releases before 0.10.
+	Shipped    uint64 `json:"shipped,omitempty"`
+	CompleteTo int64  `json:"completeTo,omitempty"`
+	// Recovered is set once the entries that the log lost with its node have been made from their receipts.
+	Recovered bool `json:"recovered,omitempty"`
 }
+
+var anchors = txn.Table[Anchor]{ID: record.AuditLogs}
 
 func anchorKey(log string) record.Key {
 	return record.Key{Subject: record.Subject(record.ControlPrefix + "audit/" + log), Table: record.AuditLogs}
@@ -49,7 +57,7 @@ func secretKey() record.Key {
 // Secret returns the cluster's audit secret, from which other keys derive too. It never changes, so a stale replica can
 // supply it to a node that is cut off.
 func Secret(ctx context.Context, c backend.Cluster, random io.Reader) (known []byte, err error) {
-	view := backend.ViewFunc(c, cluster.Recent(24 * time.Hour))
+	view := backend.ViewFunc(c, cluster.Recent(24*time.Hour))
 	err = view(ctx, secretKey().Subject, func(r record.Reader) error {
 		rec, _, err := r.Get(secretKey())
 		known = bytes.Clone(rec.Body)

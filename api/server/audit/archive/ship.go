@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"context"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"log/slog"
 	"maps"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -51,6 +51,8 @@ type Shipper struct {
 	// Keep is the retention of blocks in the shards, and KeepLocal that of shipped segments on the node.
 	Keep, KeepLocal time.Duration
 	Logger          *slog.Logger
+	// If set, Before runs before any entries are recovered. It can ship former logs, whose entries then need no recovery.
+	Before func(context.Context)
 	// If set, Speedup shortens the time until an added home is first indexed.
 	Speedup Speedup
 
@@ -76,6 +78,10 @@ type Shipper struct {
 	failing    bool
 	// published is the value of Keep that the control group is known to have.
 	published time.Duration
+	// completeTo is a time before which every entry has been shipped, in Unix microseconds. It does not reach the anchor
+	// while recovering is set, because the entries that a crash has lost are still missing.
+	completeTo atomic.Int64
+	recovering atomic.Bool
 	// retained passes new values from Retain to Run.
 	retained atomic.Pointer[[2]time.Duration]
 }
@@ -92,8 +98,14 @@ type addressedBlock struct {
 	subject record.Subject
 }
 
-// Run ships entries until ctx is done, and then tries to ship any that pacing has delayed.
+// Run ships entries until ctx is done, and then tries to ship any that pacing has delayed. Meanwhile it recovers
+// the entries of lost logs.
 func (s *Shipper) Run(ctx context.Context) {
+	var recovery sync.WaitGroup
+	defer recovery.Wait()
+	s.recovering.Store(s.Log.Crashed())
+	started := s.Cluster.Now()
+	recovery.Go(func() { s.recoverEntries(ctx, started) })
 	tick := time.NewTicker(shipEvery)
 	defer tick.Stop()
 	s.Log.SetRetention(s.Keep)
@@ -130,6 +142,12 @@ func (s *Shipper) Round(ctx context.Context) (more bool, err error) { return s.s
 
 // step continues unfinished rounds, ships new entries if they are due, and updates the anchor even if shipping failed.
 func (s *Shipper) step(ctx context.Context, due bool) (more bool, err error) {
+	more, err = s.advance(ctx, due)
+	return more, cmp.Or(err, s.anchorAndTrim(ctx))
+}
+
+// advance is step without the anchor.
+func (s *Shipper) advance(ctx context.Context, due bool) (more bool, err error) {
 	if err = s.load(); err == nil {
 		s.addHomes(ctx)
 		more, err = s.catchUp(ctx)
@@ -137,7 +155,7 @@ func (s *Shipper) step(ctx context.Context, due bool) (more bool, err error) {
 			err = errors.Join(err, s.ship(ctx))
 		}
 	}
-	return more, cmp.Or(err, s.stallError(), s.anchorAndTrim(ctx))
+	return more, cmp.Or(err, s.stallError())
 }
 
 // addHomes lists the homes that are due. Until that succeeds, rounds use fewer homes, so that shipping does not depend
@@ -157,7 +175,7 @@ func (s *Shipper) addHomes(ctx context.Context) {
 
 // ship begins rounds until no entries are waiting, and schedules the next.
 func (s *Shipper) ship(ctx context.Context) error {
-	began := time.Now()
+	began, now := time.Now(), s.Cluster.Now()
 	s.blocksShipped = 0
 	for s.loaded && ctx.Err() == nil {
 		full, err := s.shipNew(ctx)
@@ -166,6 +184,9 @@ func (s *Shipper) ship(ctx context.Context) error {
 		}
 		s.nextRound = began.Add(time.Duration(s.blocksShipped) * shipPace)
 		if !full {
+			if len(s.unfinished) == 0 {
+				s.completeTo.Store(now.UnixMicro())
+			}
 			break
 		}
 		if time.Since(began) >= anchorEvery { // let step update the anchor and retry stalled homes
@@ -337,13 +358,18 @@ func (s *Shipper) anchor(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, shipTimeout)
 	defer cancel()
-	body, err := json.Marshal(Anchor{s.Log.Name(), hex.EncodeToString(s.Log.Key()), number, hex.EncodeToString(link[:])})
-	if err != nil {
-		return err
+	a := Anchor{
+		Log: s.Log.Name(), Key: hex.EncodeToString(s.Log.Key()), Number: number, Link: hex.EncodeToString(link[:]),
 	}
-	key := anchorKey(s.Log.Name())
+	a.Shipped, _ = s.Log.ShippingProgress()
+	if !s.recovering.Load() {
+		a.CompleteTo = s.completeTo.Load()
+	}
+	key := anchorKey(a.Log)
 	return backend.Update(ctx, s.Cluster, key.Subject, func(tx *txn.Tx) error {
-		tx.Put(record.Write{Key: key, Body: body})
+		old, _, _ := anchors.Get(tx, key) // a corrupt anchor is replaced
+		a.CompleteTo = max(a.CompleteTo, old.CompleteTo)
+		anchors.Put(tx, key, a)
 		return nil
 	})
 }

@@ -1,0 +1,51 @@
+package archive_test
+
+import (
+	"crypto/rand"
+	"errors"
+	"log/slog"
+	"testing"
+	"time"
+
+	"vertebra/api/server/apitest"
+	"vertebra/api/server/audit"
+	"vertebra/api/server/audit/archive"
+	"vertebra/api/server/backend"
+)
+
+// withMember is a cluster with one member.
+type withMember struct {
+	*apitest.Cluster
+	server string
+}
+
+func (c withMember) Members() []backend.Member { return []backend.Member{{Server: c.server}} }
+
+// The rest of a former node's log is shipped once, however often that is asked for, but never while it is a member.
+func TestShippingAFormerLog(t *testing.T) {
+	over, shipped := countingShards()
+	dir := t.TempDir()
+	s := openShipper(t, over, dir, "n1@ab")
+	check(t, s.Log.Append(apitest.AccessAt(time.Now())))
+	must(s.Round(t.Context()))
+	check(t, s.Log.Append(apitest.AccessAt(time.Now()), apitest.AccessAt(time.Now())))
+	check(t, s.Log.Close())
+
+	o := audit.Options{
+		FS: apitest.Files{}, Dir: dir, Random: rand.Reader, Now: time.Now, Logger: slog.New(slog.DiscardHandler),
+	}
+	_, err := archive.ShipFormer(t.Context(), withMember{over, "n1@ab"}, o, retention)
+	if !errors.Is(err, archive.ErrMemberLog) || shipped.Load() != 1 {
+		t.Fatalf("for a member: %v, and %d entries in the shards", err, shipped.Load())
+	}
+	for range 2 {
+		name, err := archive.ShipFormer(t.Context(), withMember{over, "n1@cd"}, o, retention)
+		if err != nil || name != "n1@ab" || shipped.Load() != 3 {
+			t.Fatalf("log %q: %v, and %d entries in the shards, want 3", name, err, shipped.Load())
+		}
+	}
+	o.Dir = t.TempDir()
+	if _, err := archive.ShipFormer(t.Context(), over, o, retention); !errors.Is(err, audit.ErrNoLog) {
+		t.Errorf("for an empty directory: %v", err)
+	}
+}
