@@ -2,7 +2,6 @@ package demographics
 
 import (
 	"context"
-	"net/http"
 	"slices"
 
 	"vertebra/api/fhir"
@@ -71,7 +70,7 @@ func (s *server) load(seed Seed) service.LoadSpec {
 			resp.Body = nil // the client already has the resource
 			isPatient := func(w record.Write) bool { return w.Key.Table == record.Demographics }
 			if !slices.ContainsFunc(tx.Pending().Writes, isPatient) {
-				resp.Status = http.StatusNotModified
+				resp.Status = 304 // Not Modified
 			}
 			return resp, err
 		},
