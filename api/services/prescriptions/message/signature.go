@@ -7,7 +7,6 @@ import (
 	"crypto/sha256"
 	"crypto/x509"
 	"encoding/base64"
-	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -77,7 +76,7 @@ func (s Signatures) CheckReady() error {
 // cannotJudge returns the error for an order that another node, or this one later, may accept.
 func cannotJudge(lacks string) error {
 	issue := coded("transient", spineSystem, "SERVICE_UNAVAILABLE", "The server cannot verify the prescriber's certificate")
-	issue.Status = http.StatusServiceUnavailable
+	issue.Status = 503
 	return issue.WithDetail("an operator must install " + lacks)
 }
 
