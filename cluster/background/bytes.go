@@ -31,6 +31,9 @@ func (s *Scheduler) SetCopyRate(bytesPerSecond int64) {
 	s.copyRate.Store(bytesPerSecond)
 }
 
+// CopyRate returns the rate that SetCopyRate has set.
+func (s *Scheduler) CopyRate() int64 { return s.copyRate.Load() }
+
 // CopyCores returns the number of cores that a copy may use to reach the copy rate. The share still limits their
 // total.
 func (s *Scheduler) CopyCores() int {

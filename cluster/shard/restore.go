@@ -77,8 +77,8 @@ func (r *Replica) pull(atLeast uint64) (*storage.Importer, storage.Manifest, err
 	return transfer.Pull(ctx, from.dial, r.Host.Store, transfer.PullRequest{
 		Shard: storage.ShardID(r.ID), MinIndex: atLeast, Clock: r.Clock.Base, Logger: r.Host.Log,
 		Cores: r.Host.Workers.Scheduler.CopyCores, HasRoom: func() bool { return !r.Host.Disk.IsReadOnly() },
-		HasAlternative: from.hasAlternative,
-		NewPace:        func() func(context.Context) error { return r.Host.Workers.Scheduler.Worker(background.Copy).Pace },
+		HasAlternative: from.hasAlternative, IsSlow: from.isSlow,
+		NewPace: func() func(context.Context) error { return r.Host.Workers.Scheduler.Worker(background.Copy).Pace },
 	}, func(p transfer.Progress) {
 		from.recordProgress(p)
 		gauge.Set(float64(p.Bytes))
@@ -91,7 +91,7 @@ func (r *Replica) pull(atLeast uint64) (*storage.Importer, storage.Manifest, err
 // SnapshotSources chooses the replica from which to pull a snapshot, nearest first. After a disconnection it retries
 // the same source, which still has the missing parts, unless a second connection fails without progress. Among
 // neighbours, or else among the others, it avoids a source from which the node is pulling another shard, so that a
-// repair uses all of them.
+// repair uses all of them. It leaves a slow source for an idle one.
 type SnapshotSources struct {
 	Replica *Replica
 	asked   string         // the last server dialled
@@ -99,11 +99,17 @@ type SnapshotSources struct {
 	// received is the byte count at the last failure, and broken counts the failures since it last grew.
 	received uint64
 	broken   int
+	rates    sourceRates
 }
 
 // recordProgress penalises the current source if it returned an error or is making no progress.
 func (s *SnapshotSources) recordProgress(p transfer.Progress) {
+	s.rates.note(p)
 	if p.LastErr == nil {
+		return
+	}
+	if errors.Is(p.LastErr, transfer.ErrSlow) {
+		s.asked, s.broken = s.rates.faster, 0
 		return
 	}
 	if errors.Is(p.LastErr, transfer.ErrBusy) && s.isNeighbour(s.asked) {
@@ -160,7 +166,15 @@ func (s *SnapshotSources) dial(ctx context.Context, head []byte) (net.Conn, erro
 	return conn, err
 }
 
-// Servers lists the sources, best first. A slow node counts as having failed twice.
+// penalty returns the failures of a source. A node that reports itself as slow counts as having failed twice.
+func (s *SnapshotSources) penalty(server string) int {
+	if s.Replica.Host.Peers.Loads()[server].Slow {
+		return s.failed[server] + 2
+	}
+	return s.failed[server]
+}
+
+// Servers lists the sources, best first.
 func (s *SnapshotSources) Servers() (servers []string) {
 	for _, at := range s.Replica.Shard.RemoteReplicas() {
 		servers = append(servers, at.Server)
@@ -177,13 +191,6 @@ func (s *SnapshotSources) Servers() (servers []string) {
 			}
 		}
 	}
-	loads := s.Replica.Host.Peers.Loads()
-	worse := func(server string) int {
-		if loads[server].Slow {
-			return s.failed[server] + 2
-		}
-		return s.failed[server]
-	}
 	// A pull that has begun stays with its source, which has its snapshot open.
 	distance := func(server string) int {
 		switch {
@@ -196,7 +203,7 @@ func (s *SnapshotSources) Servers() (servers []string) {
 	}
 	shared := s.Replica.Host.pulls.count
 	slices.SortStableFunc(servers, func(a, b string) int {
-		return cmp.Or(worse(a)-worse(b), distance(a)-distance(b), shared(a)-shared(b))
+		return cmp.Or(s.penalty(a)-s.penalty(b), distance(a)-distance(b), shared(a)-shared(b))
 	})
 	return servers
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"testing"
 
+	"vertebra/cluster/background"
 	"vertebra/cluster/transfer"
 )
 
@@ -56,6 +57,46 @@ func TestSnapshotSourcesOfConcurrentPulls(t *testing.T) {
 		second.recordProgress(busy)
 		if moves := second.hasAlternative(); second.choose() != c.afterBusy || moves != (c.afterBusy != c.second) {
 			t.Errorf("%s: after a rejection, the second pull uses %s; at once: %v", name, second.choose(), moves)
+		}
+	}
+}
+
+// The pull begins with b. The copy rate is 32 MiB/s, so an untried source is expected to send 8.
+func TestAPullLeavesASlowSource(t *testing.T) {
+	const mib = 1 << 20
+	for name, c := range map[string]struct {
+		arrived uint64 // of 100
+		busy    []string
+		rates   []float64
+		want    string
+	}{
+		"a fast source":                    {rates: []float64{20 * mib, 3 * mib}, want: "b@1"},
+		"its link becomes slow":            {rates: []float64{20 * mib, 250e3}, want: "c@1"},
+		"it has nearly finished":           {arrived: 95, rates: []float64{250e3}, want: "b@1"},
+		"the next source is busy":          {busy: []string{"c@1"}, rates: []float64{250e3}, want: "d@1"},
+		"all other sources are busy":       {busy: []string{"c@1", "d@1"}, rates: []float64{250e3}, want: "b@1"},
+		"all sources are as slow":          {rates: []float64{250e3, 200e3, 220e3, 180e3, 240e3}, want: "d@1"},
+		"the others prove to be far worse": {rates: []float64{mib, 100e3}, want: "b@1"},
+	} {
+		table := new(scatteredEnv).newTable(6)
+		table.Host.Workers.Scheduler = background.New(2)
+		table.Host.Workers.Scheduler.SetCopyRate(32 * mib)
+		s := &SnapshotSources{Replica: &Replica{Host: table.Host, Shard: table.ShardByID(1), ID: 1}}
+		s.asked = s.choose()
+		for i, server := range c.busy {
+			table.Host.pulls.move(ShardID(2+i), server)
+		}
+		progress := transfer.Progress{Bytes: c.arrived, BytesTotal: 100}
+		s.recordProgress(progress)
+		for _, rate := range c.rates {
+			if s.isSlow(rate) {
+				progress.LastErr = transfer.ErrSlow
+				s.recordProgress(progress)
+				s.asked = s.choose()
+			}
+		}
+		if s.asked != c.want {
+			t.Errorf("%s: the pull ends with %s, want %s", name, s.asked, c.want)
 		}
 	}
 }

@@ -29,6 +29,8 @@ var (
 
 	// ErrLost means that the connection broke or timed out.
 	ErrLost = errors.New("transfer: connection lost")
+	// ErrSlow means that the receiver has left a source for a faster one. See [PullRequest.IsSlow].
+	ErrSlow = errors.New("transfer: source is slow")
 	// ErrProtocol means that the peer violated the protocol.
 	ErrProtocol = errors.New("transfer: protocol violation")
 )

@@ -28,6 +28,7 @@ type frameConn struct {
 	body []byte // body of the last frame read
 	// stallTimeout is how long read waits while receiving only keepalives; 0 means forever.
 	stallTimeout time.Duration
+	meter        *rateMeter // may be nil
 }
 
 func newFrameConn(conn net.Conn, timing Timing, clock Clock) *frameConn {
@@ -156,6 +157,7 @@ func (l *frameConn) readMessage(size, limit uint64) ([]byte, error) {
 	}
 	content := make([]byte, 0, size)
 	for uint64(len(content)) < size {
+		began := l.clock.Now()
 		k, chunk, err := l.read()
 		if err != nil {
 			return nil, err
@@ -167,6 +169,9 @@ func (l *frameConn) readMessage(size, limit uint64) ([]byte, error) {
 		if len(chunk) < chunkBytes && uint64(len(content)) < size {
 			// Only the last chunk is short, so the announced size is corrupt.
 			return nil, fmt.Errorf("%w: %d bytes where %d were announced", ErrProtocol, len(content), size)
+		}
+		if err := l.meter.note(len(chunk), l.clock.Now().Sub(began)); err != nil {
+			return nil, err
 		}
 	}
 	return content, nil

@@ -32,6 +32,9 @@ type PullRequest struct {
 	// If set, HasAlternative reports after a rejection whether the next dial goes to another source, so that the pull
 	// need not wait for as long as the rejection asks.
 	HasAlternative func() bool
+	// If set, IsSlow is given the source's rate after every ten seconds of sending. If it returns true, the connection
+	// ends with ErrSlow. It runs on another goroutine, but never beside a dial or the report of a failure.
+	IsSlow func(bytesPerSecond float64) bool
 
 	// Backoff is the initial reconnection delay. It doubles with each failure up to MaxBackoff, and resets when a part
 	// arrives. The defaults are 100 ms and 5 s.

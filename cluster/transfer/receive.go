@@ -56,6 +56,9 @@ func (p *pullState) connect(ctx context.Context) error {
 		return err
 	}
 	l.stallTimeout = p.request.Timing.StallTimeout // not applied to the manifest, which needs a full scan
+	if p.request.IsSlow != nil {
+		l.meter = &rateMeter{isSlow: p.request.IsSlow}
+	}
 	p.report(p.state)
 	cores := workers(p.request.Cores)
 	r := &receiveSession{pullState: p, line: l, window: cores + inTransit, checked: make(chan checkedPart)}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -65,5 +66,66 @@ func TestSourceSendsOnlyKeepalives(t *testing.T) {
 		}
 		end()
 		_ = near.Close()
+	})
+}
+
+// lateClock is the system's clock, except that each reading of the time is a second later than the last.
+type lateClock struct {
+	systemClock
+	readings atomic.Int64
+}
+
+func (c *lateClock) Now() time.Time { return time.Unix(c.readings.Add(1), 0) }
+
+func TestAPullContinuesFromAFasterSource(t *testing.T) {
+	from, to := newReplica(t, 200), newReplica(t, 0)
+	sources := []*pipeDialer{{source: newSource(t, from, nil), peer: "n2"}, {source: newSource(t, from, nil), peer: "n2"}}
+	at := 0
+	dial := func(ctx context.Context, head []byte) (net.Conn, error) { return sources[at].dial(ctx, head) }
+	request := quick()
+	request.Clock = new(lateClock)
+	request.IsSlow = func(float64) bool { return at == 0 }
+	i, m, err := Pull(t.Context(), dial, to.store, request, func(p Progress) {
+		if errors.Is(p.LastErr, ErrSlow) {
+			at = 1
+		}
+	})
+	must(t, err)
+	if at == 0 {
+		t.Error("the pull stayed with its first source")
+	}
+	equalAt(t, from.shard, i, m)
+}
+
+// The pauses between parts do not count.
+func TestASourceIsMeasuredWhileItSends(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		near, far := net.Pipe()
+		timing := Timing{IOTimeout: time.Hour}.withDefaults()
+		go func() {
+			sender := newFrameConn(far, timing, systemClock{})
+			for range 3 {
+				<-time.After(time.Minute)
+				_ = sender.send(kindPart, nil, make([]byte, 8*chunkBytes), func(int) error {
+					<-time.After(time.Second / 2)
+					return nil
+				})
+			}
+		}()
+		var rates []float64
+		l := newFrameConn(near, timing, systemClock{})
+		l.meter = &rateMeter{isSlow: func(rate float64) bool {
+			rates = append(rates, rate)
+			return false
+		}}
+		for range 3 {
+			_, _, err := l.read()
+			must(t, err)
+			_, err = l.readMessage(8*chunkBytes, maxPartBytes)
+			must(t, err)
+		}
+		if len(rates) != 1 || rates[0] != 2*chunkBytes {
+			t.Errorf("measured %v bytes a second, want %d once", rates, 2*chunkBytes)
+		}
 	})
 }
