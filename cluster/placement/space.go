@@ -99,6 +99,29 @@ func (s *Space) outstanding(id ShardID, server Server) uint64 {
 	return uint64((1-arrived)*float64(size.Data)) + size.Index
 }
 
+// dataSizes returns a function that gives a shard's bytes, or at least 1. A shard that no node has measured is assumed
+// to have as many bytes for each slot as the others.
+func (s *Space) dataSizes(p Placement) func(Shard) float64 {
+	var sizes map[ShardID]ShardSize
+	if s != nil {
+		sizes = s.sizes
+	}
+	var bytes, slots float64
+	for _, shard := range p.Shards {
+		if size := sizes[shard.ID].Data; size > 0 {
+			bytes += float64(size)
+			slots += float64(shard.slots())
+		}
+	}
+	perSlot := max(bytes/max(slots, 1), 1)
+	return func(shard Shard) float64 {
+		if size := sizes[shard.ID].Data; size > 0 {
+			return float64(size)
+		}
+		return max(perSlot*float64(shard.slots()), 1)
+	}
+}
+
 // marginDivisor gives the share of a shard's size that must be free in addition before a move starts. Sizes are
 // estimates, and without a margin the next measurement could abandon the move.
 const marginDivisor = 5

@@ -12,9 +12,14 @@ type MoveHistory struct {
 	// pending holds the moves of the last observation, and active is when there last were any.
 	pending []Move
 	active  time.Time
-	// slots and took are the totals of the finished moves.
-	slots int
-	took  time.Duration
+	// finished holds the job's moves that have succeeded.
+	finished []finishedMove
+}
+
+// finishedMove records when a shard was copied.
+type finishedMove struct {
+	shard          Shard
+	started, ended time.Time
 }
 
 // jobGap is how long there must be no move before the next one counts as a new job.
@@ -27,8 +32,7 @@ func (h MoveHistory) Observe(p Placement, now time.Time) MoveHistory {
 		s, _ := p.Shard(m.Shard)
 		succeeded := slices.Contains(p.ReplicasOf(m.Shard), Replica{m.Shard, m.Add, m.As})
 		if !isPending && !m.Abandoned && succeeded && !s.Everywhere {
-			h.slots += s.slots()
-			h.took += now.Sub(m.Started)
+			h.finished = append(slices.Clip(h.finished), finishedMove{s, m.Started, now})
 		}
 	}
 	if len(h.pending) == 0 && now.Sub(h.active) > jobGap {
@@ -45,9 +49,8 @@ func (h MoveHistory) Observe(p Placement, now time.Time) MoveHistory {
 type copyTask struct {
 	shard  Shard
 	target Node
-	// running is set once the task has started. It has then lasted for elapsed seconds, if it is a move.
-	running bool
-	elapsed float64
+	// started is zero unless the task is a move that has started.
+	started time.Time
 	// halted means that the task makes no progress.
 	halted bool
 	// copy is the target's report, if there is one.
@@ -61,14 +64,11 @@ func (s *Status) AddCopyBacklog(p Placement, nodes []Node, settings Settings, hi
 	if len(tasks) == 0 {
 		return
 	}
-	b := Backlog{Kind: CopyBacklog, Items: int64(len(tasks)), SecondsLeft: secondsToCopy(tasks, history)}
-	done, total := float64(history.slots), float64(history.slots)
+	j := job{tasks: tasks, finished: history.finished, size: settings.Space.dataSizes(p), now: s.At}
+	b := Backlog{Kind: CopyBacklog, Items: int64(len(tasks)), Percent: j.percent(), SecondsLeft: j.secondsLeft()}
 	for _, t := range tasks {
-		done += t.copy.progressShare() * float64(t.shard.slots())
-		total += float64(t.shard.slots())
 		b.Bytes += settings.Space.outstanding(t.shard.ID, t.target.Server())
 	}
-	b.Percent = min(int(100*done/total), 99)
 	if b.SecondsLeft > 0 {
 		b.PerSecond = float64(b.Items) / float64(b.SecondsLeft)
 	}
@@ -94,13 +94,12 @@ func (s Status) copyTasks(p Placement, nodes []Node, settings Settings) (tasks [
 	}
 	for _, m := range s.Moves {
 		if !m.Abandoned {
-			elapsed := max(s.At.Sub(m.Started), 0).Seconds()
-			add(replicaID{m.Shard, m.Add.Node}, copyTask{running: true, elapsed: elapsed, halted: m.Step.Kind == Hold})
+			add(replicaID{m.Shard, m.Add.Node}, copyTask{started: m.Started, halted: m.Step.Kind == Hold})
 		}
 	}
 	for _, c := range s.Copies {
 		if _, left := copies[replicaID{c.Shard, c.Node}]; left {
-			add(replicaID{c.Shard, c.Node}, copyTask{running: true})
+			add(replicaID{c.Shard, c.Node}, copyTask{})
 		}
 	}
 	if s.Settled {
@@ -113,45 +112,80 @@ func (s Status) copyTasks(p Placement, nodes []Node, settings Settings) (tasks [
 	return tasks
 }
 
-// secondsToCopy estimates when the last task ends, or returns 0 if that is not known. It assumes that each node and
-// each data centre goes on with as many tasks at once as it has now.
-func secondsToCopy(tasks []copyTask, history MoveHistory) int64 {
-	perSlot := secondsPerSlot(tasks, history)
-	if perSlot == 0 || slices.ContainsFunc(tasks, func(t copyTask) bool { return t.halted }) {
-		return 0
-	}
-	type lane struct{ node, centre string }
-	work, running := map[lane]float64{}, map[lane]float64{}
-	longest := 1.0
-	for _, t := range tasks {
-		left := max(perSlot*float64(t.shard.slots())-t.elapsed, float64(t.copy.SecondsLeft))
-		longest = max(longest, left)
-		for _, l := range []lane{{node: t.target.ID}, {centre: t.target.DataCentre}} {
-			work[l] += left
-			if t.running {
-				running[l]++
-			}
-		}
-	}
-	for l, seconds := range work {
-		longest = max(longest, seconds/max(running[l], 1))
-	}
-	return int64(math.Ceil(longest))
+// job is the state of a repair, a drain or an addition at one time.
+type job struct {
+	tasks    []copyTask
+	finished []finishedMove
+	size     func(Shard) float64
+	now      time.Time
 }
 
-// secondsPerSlot returns the time that the job's moves take for each slot, or 0 if that is not known yet. It counts the
-// finished moves, and the copies that can tell when their data will have arrived.
-func secondsPerSlot(tasks []copyTask, history MoveHistory) float64 {
-	seconds, slots := history.took.Seconds(), history.slots
-	for _, t := range tasks {
-		share, left := t.copy.progressShare(), float64(t.copy.SecondsLeft)
-		if t.copy.Phase == CopyReceiving && left > 0 && share < 1 {
-			seconds += max(t.elapsed+left, left/(1-share))
-			slots += t.shard.slots()
-		}
+// left returns the size of what has yet to arrive.
+func (j job) left() (size float64) {
+	for _, t := range j.tasks {
+		size += (1 - t.copy.progressShare()) * j.size(t.shard)
 	}
-	if slots == 0 {
+	return size
+}
+
+// percent returns how much of the job's data has arrived. It is below 100, because some task has yet to end.
+func (j job) percent() int {
+	var total float64
+	for _, m := range j.finished {
+		total += j.size(m.shard)
+	}
+	for _, t := range j.tasks {
+		total += j.size(t.shard)
+	}
+	return min(int(100*(total-j.left())/total), 99)
+}
+
+// secondsLeft estimates when the last task ends, or returns 0 if that is not known.
+func (j job) secondsLeft() int64 {
+	rate := j.recentRate()
+	if rate == 0 || slices.ContainsFunc(j.tasks, func(t copyTask) bool { return t.halted }) {
 		return 0
 	}
-	return max(seconds, 0) / float64(slots)
+	seconds := max(int64(math.Ceil(j.left()/rate)), 1)
+	for _, t := range j.tasks {
+		seconds = max(seconds, t.copy.SecondsLeft)
+	}
+	return seconds
+}
+
+// minRatePeriod is the shortest period over which the rate of a job that has lasted as long is measured.
+const minRatePeriod = 10 * time.Minute
+
+// recentRate returns the size that all tasks together have copied in each second of the later half of the job. A move's
+// data counts as having arrived evenly since its start, so the rate allows for its scan and for its wait for a source.
+func (j job) recentRate() (rate float64) {
+	type arrival struct {
+		size     float64
+		from, to time.Time
+	}
+	var arrivals []arrival
+	for _, m := range j.finished {
+		arrivals = append(arrivals, arrival{j.size(m.shard), m.started, m.ended})
+	}
+	for _, t := range j.tasks {
+		size, share := j.size(t.shard), t.copy.progressShare()
+		if !t.started.IsZero() {
+			arrivals = append(arrivals, arrival{share * size, t.started, j.now})
+		} else if t.copy.Phase == CopyReceiving && t.copy.SecondsLeft > 0 {
+			rate += (1 - share) * size / float64(t.copy.SecondsLeft) // only the copy itself knows when it began
+		}
+	}
+	var age time.Duration
+	for _, a := range arrivals {
+		age = max(age, j.now.Sub(a.from))
+	}
+	period := max(age/2, min(age, minRatePeriod))
+	for _, a := range arrivals {
+		took := a.to.Sub(a.from)
+		within := min(took, period-j.now.Sub(a.to))
+		if within > 0 && period > 0 {
+			rate += a.size * within.Seconds() / took.Seconds() / period.Seconds()
+		}
+	}
+	return rate
 }

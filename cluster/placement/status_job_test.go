@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Each round takes a second here, so every move takes as long as the first.
+// Each round takes a second here, so every move takes six.
 func TestCopyBacklogCoversTheWholeJob(t *testing.T) {
 	w := newWorld(t, newNodes("a", "b", "c"), newShards(8), Settings{})
 	w.nodes = newNodes("a", "b", "c", "a")
@@ -17,6 +17,10 @@ func TestCopyBacklogCoversTheWholeJob(t *testing.T) {
 		w.now = w.now.Add(time.Second)
 		history = history.Observe(w.placement, w.now)
 		s := w.status()
+		for _, m := range w.placement.Moves {
+			arrived := uint64(w.now.Sub(m.Started).Seconds())
+			s.AddCopies(Copy{Shard: m.Shard, Node: m.Add.Node, Phase: CopyReceiving, Bytes: arrived, BytesTotal: 6})
+		}
 		s.AddCopyBacklog(w.placement, w.nodes, w.settings, history)
 		if len(s.Backlogs) > 0 {
 			seen[w.now], ended = s.Backlogs[0], w.now.Add(time.Second)
@@ -57,6 +61,42 @@ func TestFirstCopyGivesAnEstimate(t *testing.T) {
 		s.AddCopyBacklog(w.placement, w.nodes, w.settings, MoveHistory{})
 		if got := s.Backlogs[0].Summary(); got != want {
 			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+// All shards have as many slots, and the size of each is its ID.
+func TestTimeLeftFollowsBytesAndTheRecentRate(t *testing.T) {
+	now := time.Unix(1e9, 0)
+	ago := func(minutes time.Duration) time.Time { return now.Add(-minutes * time.Minute) }
+	half := Copy{Phase: CopyReceiving, Bytes: 1, BytesTotal: 2, SecondsLeft: 60}
+	for name, c := range map[string]struct {
+		finished []finishedMove
+		tasks    []copyTask
+		percent  int
+		minutes  int64
+	}{
+		"the large shard came first": {
+			[]finishedMove{{Shard{ID: 90}, ago(9), now}}, []copyTask{{shard: Shard{ID: 10}, started: now}}, 90, 1,
+		},
+		"the large shard comes last": {
+			[]finishedMove{{Shard{ID: 10}, ago(1), now}}, []copyTask{{shard: Shard{ID: 90}, started: now}}, 10, 9,
+		},
+		"the moves waited for one source": {
+			[]finishedMove{{Shard{ID: 10}, ago(3), ago(2)}, {Shard{ID: 10}, ago(3), ago(1)}, {Shard{ID: 10}, ago(3), now}},
+			[]copyTask{{shard: Shard{ID: 10}, started: ago(3)}}, 75, 1,
+		},
+		"the rate was raised": {
+			[]finishedMove{{Shard{ID: 10}, ago(120), ago(60)}, {Shard{ID: 60}, ago(60), now}},
+			[]copyTask{{shard: Shard{ID: 30}}}, 70, 30,
+		},
+		"copies without moves": {
+			nil, []copyTask{{shard: Shard{ID: 20}, copy: half}, {shard: Shard{ID: 20}, copy: half}, {shard: Shard{ID: 60}}}, 20, 4,
+		},
+	} {
+		j := job{tasks: c.tasks, finished: c.finished, size: func(s Shard) float64 { return float64(s.ID) }, now: now}
+		if late := j.secondsLeft() - 60*c.minutes; j.percent() != c.percent || late < 0 || late > 1 {
+			t.Errorf("%s: %d%% with %d s left, want %d%% with %d", name, j.percent(), j.secondsLeft(), c.percent, 60*c.minutes)
 		}
 	}
 }
