@@ -257,19 +257,17 @@ func (x *Indexer) drain(ctx context.Context, paced bool) (whole bool, err error)
 			r, began := replicas[id], time.Now()
 			x.compareTerms(ctx, r)
 			left, failed := x.follow(r)
-			walked := 0
 			if failed == nil && !r.searchable.Load() {
 				var goesOn bool
-				walked, goesOn, failed = x.rebuild(ctx, r)
+				goesOn, failed = x.rebuild(ctx, r)
 				left, whole = left || goesOn, whole && r.searchable.Load()
 			}
 			more = more || left
 			if !errors.Is(failed, storage.ErrDropped) {
 				err = errors.Join(err, failed)
 			}
-			if paced && x.config.Scheduler.Pacing() { // an idle node rebuilds at full speed, whatever the copy rate
-				err = errors.Join(err, x.config.Scheduler.Spend(ctx, background.Index, time.Since(began)),
-					x.config.Scheduler.WaitBytes(ctx, background.Index, walked*rebuildBytes, followEvery))
+			if paced {
+				err = errors.Join(err, x.config.Scheduler.Spend(ctx, background.Index, time.Since(began)))
 			}
 		}
 		if rebuilding && whole {

@@ -19,54 +19,49 @@ type walk struct {
 	progress
 }
 
-// rebuildBytes is the scheduler's charge for indexing a document, which takes about as long as copying a patient's
-// records.
-const rebuildBytes = 2 << 10
-
-// rebuild performs one step of reindexing a shard from its records. It returns the number of documents indexed and
-// whether another step can run now.
-func (x *Indexer) rebuild(ctx context.Context, r *Replica) (documents int, more bool, err error) {
-	w, documents, more, err := x.walkOn(r)
+// rebuild performs one step of reindexing a shard from its records. It reports whether another step can run now.
+func (x *Indexer) rebuild(ctx context.Context, r *Replica) (more bool, err error) {
+	w, more, err := x.walkOn(r)
 	if w == nil {
-		return documents, more, err
+		return more, err
 	}
 	if err := x.config.Engine().Flush(ctx); err != nil {
-		return documents, false, err
+		return false, err
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if r.walk != w || r.paused {
-		return documents, !r.paused, nil
+		return !r.paused, nil
 	}
 	r.walk = nil
 	r.walked.Store(0)
 	x.config.Log.Info("rebuilt the search index of a shard", "shard", r.ID, "seconds", x.config.Clock.Now().Sub(w.began).Seconds())
-	return documents, true, errors.Join(r.State.SetQueueBaseName(x.config.Engine().Name(), w.generation), x.UpdateSearchable(r))
+	return true, errors.Join(r.State.SetQueueBaseName(x.config.Engine().Name(), w.generation), x.UpdateSearchable(r))
 }
 
 // walkOn indexes the visible documents of the next few slots, and returns the walk once it is complete. The queue is
 // processed concurrently, so later changes are not missed.
-func (x *Indexer) walkOn(r *Replica) (ended *walk, documents int, more bool, err error) {
+func (x *Indexer) walkOn(r *Replica) (ended *walk, more bool, err error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	at, now := r.Visible(), x.config.Clock.Now()
 	if r.paused || r.searchable.Load() || at == 0 || at < r.queuedAfter {
-		return nil, 0, false, nil
+		return nil, false, nil
 	}
 	view, err := r.State.View(at)
 	if errors.Is(err, storage.ErrCollected) {
-		return nil, 0, false, nil // the visible index is about to advance and wake the loop
+		return nil, false, nil // the visible index is about to advance and wake the loop
 	} else if err != nil {
-		return nil, 0, false, err
+		return nil, false, err
 	}
 	defer view.Close()
 	b := view.Bounds()
 	if at < b.Since || b.MergeTarget != 0 {
-		return nil, 0, false, nil
+		return nil, false, nil
 	}
 	if r.walk == nil || r.walk.generation != b.Generation {
 		if err := x.config.Engine().Wipe(uint16(b.Low), uint16(b.High), index.Position{Shard: uint16(r.ID), Index: at}); err != nil {
-			return nil, 0, false, err
+			return nil, false, err
 		}
 		r.walk, r.ahead = &walk{b.Generation, b.Low, progress{now, uint64(b.Low)}}, 0
 		r.followed.Store(at)
@@ -76,7 +71,7 @@ func (x *Indexer) walkOn(r *Replica) (ended *walk, documents int, more bool, err
 		some, err := x.Documents(view, r.walk.next)
 		if err != nil {
 			r.walk.next = first
-			return nil, 0, false, err
+			return nil, false, err
 		}
 		updates = append(updates, some...)
 	}
@@ -85,14 +80,14 @@ func (x *Indexer) walkOn(r *Replica) (ended *walk, documents int, more bool, err
 	}
 	if err := x.config.Engine().Append(updates, index.Position{Shard: uint16(r.ID), Index: r.followed.Load()}); err != nil {
 		r.walk = nil
-		return nil, 0, false, err
+		return nil, false, err
 	}
 	r.remaining.Store(r.walk.remaining(now, uint64(r.walk.next), uint64(b.High)+1))
 	r.walked.Store(int32(r.walk.next - b.Low))
 	if r.walk.next > b.High {
 		ended = r.walk
 	}
-	return ended, len(updates), true, nil
+	return ended, true, nil
 }
 
 // Documents returns the documents that the index should contain for a slot.
