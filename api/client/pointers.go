@@ -35,6 +35,12 @@ func (c *Client) SearchPointers(ctx context.Context, nhsNumber string, filter ur
 	return c.matches(ctx, Request{Path: consumerPath, Query: query, NHSNumber: nhsNumber}, opts)
 }
 
+// Inventory iterates over all of the organisation's own DocumentReferences, in no particular order. If set, filter has
+// the parameters type and _count. A pointer that is created or deleted meanwhile may or may not appear.
+func (c *Client) Inventory(ctx context.Context, filter url.Values, opts ...Option) iter.Seq2[json.RawMessage, error] {
+	return c.matches(ctx, Request{Path: producerPath + "/$inventory", Query: filter}, opts)
+}
+
 // UpdatePointer replaces one of the organisation's own DocumentReferences.
 func (c *Client) UpdatePointer(ctx context.Context, id string, pointer []byte, opts ...Option) (*Response, error) {
 	return c.doItem(ctx, id, Request{

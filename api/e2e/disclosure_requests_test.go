@@ -228,6 +228,7 @@ func requests() map[string]func(*disclosureRig) disclosureRequest {
 			return disclosureRequest{method: "DELETE", path: producer + "/ID!"}
 		}),
 		"PointerProducer/ReadOwnPointer":          with(pointerID, getRequest(producer+"/ID!")),
+		"PointerProducer/ListOwnPointers":         getRequest(producer + "/$inventory"),
 		"PointerProducer/SearchOwnPointers":       getRequest(producer + "?subject:identifier=" + system),
 		"PointerProducer/SearchOwnPointersByBody": sending("POST", producer+"/_search", saying(`{"subject:identifier":"`+system+`"}`), "Content-Type", plain),
 		"PointerConsumer/ReadPointer":             with(pointerID, getRequest(consumer+"/ID!")),

@@ -19,6 +19,7 @@ var coreServices = []string{"demographics", "summaries", "pointers", "prescripti
 var withoutHistory = map[string]string{
 	"CreatePatient":         "its patient has no records yet",
 	"CountPointers":         "its answer is the number of all pointers",
+	"ListOwnPointers":       "it lists all pointers",
 	"DescribePrescriptions": "it reads no records",
 	"SubscribeSignals":      "subscriptions to signals are in the control group",
 	"ListSignals":           "likewise", "ReadSignals": "likewise", "ReplaceSignals": "likewise",

@@ -52,6 +52,11 @@ func pagedLists() map[string]func(*testing.T) pagedList {
 		"SearchOwnPointersByBody": posted(own, "user:clinician", producer+"/_search", pointerSearch, asPractice...),
 		"SearchPointersByBody":    posted(all, "user:clinician", consumer+"/_search", pointerSearch, asPractice...),
 		"SearchRecord":            pagedRecordSearch,
+		"ListOwnPointers": func(t *testing.T) pagedList {
+			_, l := own(t)
+			l.first = producer + "/$inventory?_count=60"
+			return l
+		},
 		"SearchRecord, pointers": func(t *testing.T) pagedList {
 			_, l := all(t)
 			l.items, l.first = "hits.#.id", recordSearchPath+self+"?_content=xxxxx&sections=pointers"

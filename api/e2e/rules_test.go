@@ -185,6 +185,7 @@ func samples() []sample {
 		{"pointers", "UpdatePointer", "PUT", producer + "/A83008-1", "{}", "WAP", "", loc, "Content-Type: application/json", ""},
 		{"pointers", "DeletePointer", "DELETE", producer + "/A83008-1", "", "WAP", "", loc, "", ""},
 		{"pointers", "ReadOwnPointer", "GET", producer + "/A83008-1", "", "WAP", "", loc, "", ""},
+		{"pointers", "ListOwnPointers", "GET", producer + "/$inventory", "", "WAP", "", loc, "", ""},
 		{"pointers", "SearchOwnPointers", "GET", producer, "", "WAP", "", loc, "", ""},
 		{"pointers", "SearchOwnPointersByBody", "POST", producer + "/_search", "{}", "WAP", "", loc, "Content-Type: application/json", ""},
 		{"preferences", "FindConsent", "GET", optOut + "?patient=https://demographics.spineservices.nhs.uk/STU3/Patient/" + self, "", "WS", "", ndo, "", ""},

@@ -227,7 +227,7 @@ type link struct {
 var links = txn.Table[link]{ID: record.IdentityNotes}
 
 // The Rest of the link to a number's former identity, and of that to its new one.
-const formerLink, nextLink = "link/former", people.NewIdentityNote
+const formerLink, nextLink = people.FormerIdentityNote, people.NewIdentityNote
 
 // findLink returns the identities before and after that of n's patient. It reads nothing under their numbers, so the
 // audit entry names one identity only.

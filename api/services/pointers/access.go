@@ -10,6 +10,7 @@ var accessPolicy = access.Policy{
 	accessRule("SearchPointers"), accessRule("SearchPointersByBody"), accessRule("CountPointers"), accessRule("ReadPointer"),
 	accessRule("CreatePointer"), accessRule("UpsertPointer"), accessRule("UpdatePointer"), accessRule("DeletePointer"),
 	accessRule("ReadOwnPointer"), accessRule("SearchOwnPointers"), accessRule("SearchOwnPointersByBody"),
+	accessRule("ListOwnPointers"),
 }
 
 func accessRule(operation string) access.Rule {

@@ -25,6 +25,8 @@ const (
 	fieldPatient   index.Field = 2
 	fieldCustodian index.Field = 3
 	fieldType      index.Field = 4
+	// fieldPlace is the pointer's place in its producer's inventory.
+	fieldPlace index.Field = 5
 )
 
 const (
@@ -35,6 +37,7 @@ const (
 
 var documentProfile = &index.Profile{Number: uint8(record.Pointers), Name: "pointers", Composites: []index.Composite{
 	{Number: 100 * uint16(record.Pointers), Parts: []index.Part{{Field: fieldURL}}},
+	{Number: 100*uint16(record.Pointers) + 1, Parts: []index.Part{{Field: fieldPlace}}},
 }}
 
 func hashURL(url string) string {
@@ -45,21 +48,21 @@ func hashURL(url string) string {
 // shortType omits the code system that nearly all pointer types have.
 func shortType(kind string) string { return strings.TrimPrefix(kind, snomed) }
 
-// write completes the write of a pointer with its attributes, its labels and, if it is current, a posting for each URL.
+// write completes the write of a pointer with its attributes, its labels, its place in the inventory and, if it is
+// current, a posting for each URL.
 func (a attributes) write(w record.Write) record.Write {
 	w.Attributes, w.Postings = a.encode(), a.labelled(w.Key, w.Body)
-	if gjson.GetBytes(w.Body, "status").Str != "current" {
-		return w
-	}
 	custodian, _, _ := strings.Cut(strings.ToUpper(a.organisation), ".")
-	d := make(index.Document, 0, 64).With(fieldPatient, string(w.Key.Subject)).With(fieldCustodian, custodian).
-		With(fieldType, shortType(a.kind))
-	gjson.GetBytes(w.Body, "content").ForEach(func(_, content gjson.Result) bool {
-		if url := content.Get("attachment.url").Str; url != "" {
-			d = d.With(fieldURL, hashURL(url))
-		}
-		return true
-	})
+	d := make(index.Document, 0, 96).With(fieldPatient, string(w.Key.Subject)).With(fieldCustodian, custodian).
+		With(fieldType, shortType(a.kind)).With(fieldPlace, inventoryPlace(ID(w.Key.Rest).Producer(), pointOf(w.Key.Subject)))
+	if gjson.GetBytes(w.Body, "status").Str == "current" {
+		gjson.GetBytes(w.Body, "content").ForEach(func(_, content gjson.Result) bool {
+			if url := content.Get("attachment.url").Str; url != "" {
+				d = d.With(fieldURL, hashURL(url))
+			}
+			return true
+		})
+	}
 	w.Document = d
 	for _, p := range documentProfile.Postings(d) {
 		w.Postings = append(w.Postings, record.Posting(p))

@@ -32,6 +32,7 @@ const (
 	CodeInvalidIdentifierSys Code = "INVALID_IDENTIFIER_SYSTEM"
 	CodeInvalidCodeValue     Code = "INVALID_CODE_VALUE"
 	CodeInvalidIdentifier    Code = "INVALID_IDENTIFIER_VALUE"
+	CodeBeingIndexed         Code = "POINTERS_ARE_BEING_INDEXED"
 )
 
 func (c Code) display() string {
@@ -64,6 +65,8 @@ func (c Code) display() string {
 		return "Invalid code value"
 	case CodeInvalidIdentifier:
 		return "Invalid identifier value"
+	case CodeBeingIndexed:
+		return "Pointers are being indexed"
 	}
 	return "Unexpected internal server error"
 }

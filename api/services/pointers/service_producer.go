@@ -3,6 +3,9 @@ package pointers
 import (
 	"context"
 	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
 
 	"google.golang.org/genproto/googleapis/api/httpbody"
 
@@ -19,17 +22,18 @@ import (
 
 // NewProducer returns the producer API, which also declares the storage and error mappings of both APIs.
 func NewProducer(env *service.Env) service.Module {
-	s := &producer{server: server{env}}
+	s := &producer{server: server{env}, firstInventory: sync.OnceValue(time.Now)}
 	m := module(producerPrefix, "Record locator, producer", service.Bind[vertebrav1.PointerProducerServer](s,
 		vertebrav1.RegisterPointerProducerServer, vertebrav1.RegisterPointerProducerHandlerServer))
 	m.Errors.Mappings = []service.ErrorMapping{
+		beingIndexedMapping(),
 		service.IssueMapping[*RequestError]("pointers.RequestError"),
 		service.Fault("pointers.ErrNoID", ErrNoID),
 		service.Fault("pointers.ErrBadPermission", ErrBadPermission),
 	}
 	m.API.Capability.ConditionalCreate = []string{"DocumentReference"}
-	m.Storage.Queries = map[string]index.QueryMaker{documentQuery: makeDocumentQuery}
-	m.Storage.Backfills = []service.Backfill{labelBackfill()}
+	m.Storage.Queries = map[string]index.QueryMaker{documentQuery: makeDocumentQuery, inventoryQuery: makeInventoryQuery}
+	m.Storage.Backfills = []service.Backfill{labelBackfill(), newInventoryBackfill()}
 	m.Hooks = service.Hooks{
 		Seed: seedPermissions, Admin: s.adminCalls(), Steps: []service.StepHandler{supersedeStep.Handler(removeReplaced)},
 	}
@@ -39,6 +43,10 @@ func NewProducer(env *service.Env) service.Module {
 type producer struct {
 	vertebrav1.UnsafePointerProducerServer
 	server
+	// hasInventory is set once the inventory is known to be complete. firstInventory returns the time at which a request
+	// first waited for that.
+	hasInventory   atomic.Bool
+	firstInventory func() time.Time
 }
 
 // CreatePointer implements vertebrav1.PointerProducerServer.

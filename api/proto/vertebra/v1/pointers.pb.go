@@ -306,7 +306,7 @@ type SearchOwnPointersRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// https://fhir.nhs.uk/Id/nhs-number|<NHS number>.
 	SubjectIdentifier *string `protobuf:"bytes,1,opt,name=subject_identifier,json=subject:identifier,proto3,oneof" json:"subject_identifier,omitempty"`
-	// system|code.
+	// system|code, or several with commas.
 	Type *string `protobuf:"bytes,2,opt,name=type,proto3,oneof" json:"type,omitempty"`
 	// The page size, if the list is too long for one response.
 	Count *string `protobuf:"bytes,3,opt,name=count,json=_count,proto3,oneof" json:"count,omitempty"`
@@ -374,13 +374,85 @@ func (x *SearchOwnPointersRequest) GetFurther() []*Parameter {
 	return nil
 }
 
+type ListOwnPointersRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// system|code, or several with commas.
+	Type *string `protobuf:"bytes,1,opt,name=type,proto3,oneof" json:"type,omitempty"`
+	// The most entries on a page: 500 by default, and at most 1,000.
+	Count *string `protobuf:"bytes,2,opt,name=count,json=_count,proto3,oneof" json:"count,omitempty"`
+	// The cursor from the next link of the previous page.
+	NextPageToken *string `protobuf:"bytes,3,opt,name=next_page_token,json=next-page-token,proto3,oneof" json:"next_page_token,omitempty"`
+	// Any other parameters. They are rejected.
+	Further       []*Parameter `protobuf:"bytes,100,rep,name=further,proto3" json:"further,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListOwnPointersRequest) Reset() {
+	*x = ListOwnPointersRequest{}
+	mi := &file_vertebra_v1_pointers_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListOwnPointersRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListOwnPointersRequest) ProtoMessage() {}
+
+func (x *ListOwnPointersRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_vertebra_v1_pointers_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListOwnPointersRequest.ProtoReflect.Descriptor instead.
+func (*ListOwnPointersRequest) Descriptor() ([]byte, []int) {
+	return file_vertebra_v1_pointers_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *ListOwnPointersRequest) GetType() string {
+	if x != nil && x.Type != nil {
+		return *x.Type
+	}
+	return ""
+}
+
+func (x *ListOwnPointersRequest) GetCount() string {
+	if x != nil && x.Count != nil {
+		return *x.Count
+	}
+	return ""
+}
+
+func (x *ListOwnPointersRequest) GetNextPageToken() string {
+	if x != nil && x.NextPageToken != nil {
+		return *x.NextPageToken
+	}
+	return ""
+}
+
+func (x *ListOwnPointersRequest) GetFurther() []*Parameter {
+	if x != nil {
+		return x.Further
+	}
+	return nil
+}
+
 type SearchPointersRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// https://fhir.nhs.uk/Id/nhs-number|<NHS number>.
 	SubjectIdentifier *string `protobuf:"bytes,1,opt,name=subject_identifier,json=subject:identifier,proto3,oneof" json:"subject_identifier,omitempty"`
 	// https://fhir.nhs.uk/Id/ods-organization-code|<ODS code>.
 	CustodianIdentifier *string `protobuf:"bytes,2,opt,name=custodian_identifier,json=custodian:identifier,proto3,oneof" json:"custodian_identifier,omitempty"`
-	// system|code.
+	// system|code, or several with commas.
 	Type *string `protobuf:"bytes,3,opt,name=type,proto3,oneof" json:"type,omitempty"`
 	// The cursor from the next link of the previous page. It is ignored without _count.
 	NextPageToken *string `protobuf:"bytes,4,opt,name=next_page_token,json=next-page-token,proto3,oneof" json:"next_page_token,omitempty"`
@@ -394,7 +466,7 @@ type SearchPointersRequest struct {
 
 func (x *SearchPointersRequest) Reset() {
 	*x = SearchPointersRequest{}
-	mi := &file_vertebra_v1_pointers_proto_msgTypes[7]
+	mi := &file_vertebra_v1_pointers_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -406,7 +478,7 @@ func (x *SearchPointersRequest) String() string {
 func (*SearchPointersRequest) ProtoMessage() {}
 
 func (x *SearchPointersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_vertebra_v1_pointers_proto_msgTypes[7]
+	mi := &file_vertebra_v1_pointers_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -419,7 +491,7 @@ func (x *SearchPointersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchPointersRequest.ProtoReflect.Descriptor instead.
 func (*SearchPointersRequest) Descriptor() ([]byte, []int) {
-	return file_vertebra_v1_pointers_proto_rawDescGZIP(), []int{7}
+	return file_vertebra_v1_pointers_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *SearchPointersRequest) GetSubjectIdentifier() string {
@@ -476,7 +548,7 @@ type CountPointersRequest struct {
 
 func (x *CountPointersRequest) Reset() {
 	*x = CountPointersRequest{}
-	mi := &file_vertebra_v1_pointers_proto_msgTypes[8]
+	mi := &file_vertebra_v1_pointers_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -488,7 +560,7 @@ func (x *CountPointersRequest) String() string {
 func (*CountPointersRequest) ProtoMessage() {}
 
 func (x *CountPointersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_vertebra_v1_pointers_proto_msgTypes[8]
+	mi := &file_vertebra_v1_pointers_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -501,7 +573,7 @@ func (x *CountPointersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountPointersRequest.ProtoReflect.Descriptor instead.
 func (*CountPointersRequest) Descriptor() ([]byte, []int) {
-	return file_vertebra_v1_pointers_proto_rawDescGZIP(), []int{8}
+	return file_vertebra_v1_pointers_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *CountPointersRequest) GetSubjectIdentifier() string {
@@ -543,7 +615,15 @@ const file_vertebra_v1_pointers_proto_rawDesc = "" +
 	"\afurther\x18d \x03(\v2\x16.vertebra.v1.ParameterR\afurtherB\x15\n" +
 	"\x13_subject_identifierB\a\n" +
 	"\x05_typeB\b\n" +
-	"\x06_count\"\xf2\x02\n" +
+	"\x06_count\"\xd5\x01\n" +
+	"\x16ListOwnPointersRequest\x12\x17\n" +
+	"\x04type\x18\x01 \x01(\tH\x00R\x04type\x88\x01\x01\x12\x1a\n" +
+	"\x05count\x18\x02 \x01(\tH\x01R\x06_count\x88\x01\x01\x12-\n" +
+	"\x0fnext_page_token\x18\x03 \x01(\tH\x02R\x0fnext-page-token\x88\x01\x01\x120\n" +
+	"\afurther\x18d \x03(\v2\x16.vertebra.v1.ParameterR\afurtherB\a\n" +
+	"\x05_typeB\b\n" +
+	"\x06_countB\x12\n" +
+	"\x10_next_page_token\"\xf2\x02\n" +
 	"\x15SearchPointersRequest\x123\n" +
 	"\x12subject_identifier\x18\x01 \x01(\tH\x00R\x12subject:identifier\x88\x01\x01\x127\n" +
 	"\x14custodian_identifier\x18\x02 \x01(\tH\x01R\x14custodian:identifier\x88\x01\x01\x12\x17\n" +
@@ -559,13 +639,14 @@ const file_vertebra_v1_pointers_proto_rawDesc = "" +
 	"\x14CountPointersRequest\x123\n" +
 	"\x12subject_identifier\x18\x01 \x01(\tH\x00R\x12subject:identifier\x88\x01\x01\x120\n" +
 	"\afurther\x18d \x03(\v2\x16.vertebra.v1.ParameterR\afurtherB\x15\n" +
-	"\x13_subject_identifier2\x81\b\n" +
+	"\x13_subject_identifier2\x97\t\n" +
 	"\x0fPointerProducer\x12\x8a\x01\n" +
 	"\rCreatePointer\x12!.vertebra.v1.CreatePointerRequest\x1a\x14.google.api.HttpBody\"@\x82\xd3\xe4\x93\x02::\x04body\"2/record-locator/producer/FHIR/R4/DocumentReference\x12\x8a\x01\n" +
 	"\rUpsertPointer\x12!.vertebra.v1.UpsertPointerRequest\x1a\x14.google.api.HttpBody\"@\x82\xd3\xe4\x93\x02::\x04body\x1a2/record-locator/producer/FHIR/R4/DocumentReference\x12\x8c\x01\n" +
 	"\x11SearchOwnPointers\x12%.vertebra.v1.SearchOwnPointersRequest\x1a\x14.google.api.HttpBody\":\x82\xd3\xe4\x93\x024\x122/record-locator/producer/FHIR/R4/DocumentReference\x12\x9b\x01\n" +
 	"\x17SearchOwnPointersByBody\x12 .vertebra.v1.SearchByBodyRequest\x1a\x14.google.api.HttpBody\"H\x82\xd3\xe4\x93\x02B:\x04body\":/record-locator/producer/FHIR/R4/DocumentReference/_search\x12\x88\x01\n" +
-	"\x0eReadOwnPointer\x12\x1f.vertebra.v1.ReadPointerRequest\x1a\x14.google.api.HttpBody\"?\x82\xd3\xe4\x93\x029\x127/record-locator/producer/FHIR/R4/DocumentReference/{id}\x12\x8f\x01\n" +
+	"\x0eReadOwnPointer\x12\x1f.vertebra.v1.ReadPointerRequest\x1a\x14.google.api.HttpBody\"?\x82\xd3\xe4\x93\x029\x127/record-locator/producer/FHIR/R4/DocumentReference/{id}\x12\x93\x01\n" +
+	"\x0fListOwnPointers\x12#.vertebra.v1.ListOwnPointersRequest\x1a\x14.google.api.HttpBody\"E\x82\xd3\xe4\x93\x02?\x12=/record-locator/producer/FHIR/R4/DocumentReference/$inventory\x12\x8f\x01\n" +
 	"\rUpdatePointer\x12!.vertebra.v1.UpdatePointerRequest\x1a\x14.google.api.HttpBody\"E\x82\xd3\xe4\x93\x02?:\x04body\x1a7/record-locator/producer/FHIR/R4/DocumentReference/{id}\x12\x89\x01\n" +
 	"\rDeletePointer\x12!.vertebra.v1.DeletePointerRequest\x1a\x14.google.api.HttpBody\"?\x82\xd3\xe4\x93\x029*7/record-locator/producer/FHIR/R4/DocumentReference/{id}2\xcb\x04\n" +
 	"\x0fPointerConsumer\x12\x86\x01\n" +
@@ -586,7 +667,7 @@ func file_vertebra_v1_pointers_proto_rawDescGZIP() []byte {
 	return file_vertebra_v1_pointers_proto_rawDescData
 }
 
-var file_vertebra_v1_pointers_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_vertebra_v1_pointers_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_vertebra_v1_pointers_proto_goTypes = []any{
 	(*CreatePointerRequest)(nil),     // 0: vertebra.v1.CreatePointerRequest
 	(*UpsertPointerRequest)(nil),     // 1: vertebra.v1.UpsertPointerRequest
@@ -595,46 +676,50 @@ var file_vertebra_v1_pointers_proto_goTypes = []any{
 	(*ReadPointerRequest)(nil),       // 4: vertebra.v1.ReadPointerRequest
 	(*SearchByBodyRequest)(nil),      // 5: vertebra.v1.SearchByBodyRequest
 	(*SearchOwnPointersRequest)(nil), // 6: vertebra.v1.SearchOwnPointersRequest
-	(*SearchPointersRequest)(nil),    // 7: vertebra.v1.SearchPointersRequest
-	(*CountPointersRequest)(nil),     // 8: vertebra.v1.CountPointersRequest
-	(*httpbody.HttpBody)(nil),        // 9: google.api.HttpBody
-	(*Parameter)(nil),                // 10: vertebra.v1.Parameter
+	(*ListOwnPointersRequest)(nil),   // 7: vertebra.v1.ListOwnPointersRequest
+	(*SearchPointersRequest)(nil),    // 8: vertebra.v1.SearchPointersRequest
+	(*CountPointersRequest)(nil),     // 9: vertebra.v1.CountPointersRequest
+	(*httpbody.HttpBody)(nil),        // 10: google.api.HttpBody
+	(*Parameter)(nil),                // 11: vertebra.v1.Parameter
 }
 var file_vertebra_v1_pointers_proto_depIdxs = []int32{
-	9,  // 0: vertebra.v1.CreatePointerRequest.body:type_name -> google.api.HttpBody
-	9,  // 1: vertebra.v1.UpsertPointerRequest.body:type_name -> google.api.HttpBody
-	9,  // 2: vertebra.v1.UpdatePointerRequest.body:type_name -> google.api.HttpBody
-	9,  // 3: vertebra.v1.SearchByBodyRequest.body:type_name -> google.api.HttpBody
-	10, // 4: vertebra.v1.SearchOwnPointersRequest.further:type_name -> vertebra.v1.Parameter
-	10, // 5: vertebra.v1.SearchPointersRequest.further:type_name -> vertebra.v1.Parameter
-	10, // 6: vertebra.v1.CountPointersRequest.further:type_name -> vertebra.v1.Parameter
-	0,  // 7: vertebra.v1.PointerProducer.CreatePointer:input_type -> vertebra.v1.CreatePointerRequest
-	1,  // 8: vertebra.v1.PointerProducer.UpsertPointer:input_type -> vertebra.v1.UpsertPointerRequest
-	6,  // 9: vertebra.v1.PointerProducer.SearchOwnPointers:input_type -> vertebra.v1.SearchOwnPointersRequest
-	5,  // 10: vertebra.v1.PointerProducer.SearchOwnPointersByBody:input_type -> vertebra.v1.SearchByBodyRequest
-	4,  // 11: vertebra.v1.PointerProducer.ReadOwnPointer:input_type -> vertebra.v1.ReadPointerRequest
-	2,  // 12: vertebra.v1.PointerProducer.UpdatePointer:input_type -> vertebra.v1.UpdatePointerRequest
-	3,  // 13: vertebra.v1.PointerProducer.DeletePointer:input_type -> vertebra.v1.DeletePointerRequest
-	7,  // 14: vertebra.v1.PointerConsumer.SearchPointers:input_type -> vertebra.v1.SearchPointersRequest
-	5,  // 15: vertebra.v1.PointerConsumer.SearchPointersByBody:input_type -> vertebra.v1.SearchByBodyRequest
-	4,  // 16: vertebra.v1.PointerConsumer.ReadPointer:input_type -> vertebra.v1.ReadPointerRequest
-	8,  // 17: vertebra.v1.PointerConsumer.CountPointers:input_type -> vertebra.v1.CountPointersRequest
-	9,  // 18: vertebra.v1.PointerProducer.CreatePointer:output_type -> google.api.HttpBody
-	9,  // 19: vertebra.v1.PointerProducer.UpsertPointer:output_type -> google.api.HttpBody
-	9,  // 20: vertebra.v1.PointerProducer.SearchOwnPointers:output_type -> google.api.HttpBody
-	9,  // 21: vertebra.v1.PointerProducer.SearchOwnPointersByBody:output_type -> google.api.HttpBody
-	9,  // 22: vertebra.v1.PointerProducer.ReadOwnPointer:output_type -> google.api.HttpBody
-	9,  // 23: vertebra.v1.PointerProducer.UpdatePointer:output_type -> google.api.HttpBody
-	9,  // 24: vertebra.v1.PointerProducer.DeletePointer:output_type -> google.api.HttpBody
-	9,  // 25: vertebra.v1.PointerConsumer.SearchPointers:output_type -> google.api.HttpBody
-	9,  // 26: vertebra.v1.PointerConsumer.SearchPointersByBody:output_type -> google.api.HttpBody
-	9,  // 27: vertebra.v1.PointerConsumer.ReadPointer:output_type -> google.api.HttpBody
-	9,  // 28: vertebra.v1.PointerConsumer.CountPointers:output_type -> google.api.HttpBody
-	18, // [18:29] is the sub-list for method output_type
-	7,  // [7:18] is the sub-list for method input_type
-	7,  // [7:7] is the sub-list for extension type_name
-	7,  // [7:7] is the sub-list for extension extendee
-	0,  // [0:7] is the sub-list for field type_name
+	10, // 0: vertebra.v1.CreatePointerRequest.body:type_name -> google.api.HttpBody
+	10, // 1: vertebra.v1.UpsertPointerRequest.body:type_name -> google.api.HttpBody
+	10, // 2: vertebra.v1.UpdatePointerRequest.body:type_name -> google.api.HttpBody
+	10, // 3: vertebra.v1.SearchByBodyRequest.body:type_name -> google.api.HttpBody
+	11, // 4: vertebra.v1.SearchOwnPointersRequest.further:type_name -> vertebra.v1.Parameter
+	11, // 5: vertebra.v1.ListOwnPointersRequest.further:type_name -> vertebra.v1.Parameter
+	11, // 6: vertebra.v1.SearchPointersRequest.further:type_name -> vertebra.v1.Parameter
+	11, // 7: vertebra.v1.CountPointersRequest.further:type_name -> vertebra.v1.Parameter
+	0,  // 8: vertebra.v1.PointerProducer.CreatePointer:input_type -> vertebra.v1.CreatePointerRequest
+	1,  // 9: vertebra.v1.PointerProducer.UpsertPointer:input_type -> vertebra.v1.UpsertPointerRequest
+	6,  // 10: vertebra.v1.PointerProducer.SearchOwnPointers:input_type -> vertebra.v1.SearchOwnPointersRequest
+	5,  // 11: vertebra.v1.PointerProducer.SearchOwnPointersByBody:input_type -> vertebra.v1.SearchByBodyRequest
+	4,  // 12: vertebra.v1.PointerProducer.ReadOwnPointer:input_type -> vertebra.v1.ReadPointerRequest
+	7,  // 13: vertebra.v1.PointerProducer.ListOwnPointers:input_type -> vertebra.v1.ListOwnPointersRequest
+	2,  // 14: vertebra.v1.PointerProducer.UpdatePointer:input_type -> vertebra.v1.UpdatePointerRequest
+	3,  // 15: vertebra.v1.PointerProducer.DeletePointer:input_type -> vertebra.v1.DeletePointerRequest
+	8,  // 16: vertebra.v1.PointerConsumer.SearchPointers:input_type -> vertebra.v1.SearchPointersRequest
+	5,  // 17: vertebra.v1.PointerConsumer.SearchPointersByBody:input_type -> vertebra.v1.SearchByBodyRequest
+	4,  // 18: vertebra.v1.PointerConsumer.ReadPointer:input_type -> vertebra.v1.ReadPointerRequest
+	9,  // 19: vertebra.v1.PointerConsumer.CountPointers:input_type -> vertebra.v1.CountPointersRequest
+	10, // 20: vertebra.v1.PointerProducer.CreatePointer:output_type -> google.api.HttpBody
+	10, // 21: vertebra.v1.PointerProducer.UpsertPointer:output_type -> google.api.HttpBody
+	10, // 22: vertebra.v1.PointerProducer.SearchOwnPointers:output_type -> google.api.HttpBody
+	10, // 23: vertebra.v1.PointerProducer.SearchOwnPointersByBody:output_type -> google.api.HttpBody
+	10, // 24: vertebra.v1.PointerProducer.ReadOwnPointer:output_type -> google.api.HttpBody
+	10, // 25: vertebra.v1.PointerProducer.ListOwnPointers:output_type -> google.api.HttpBody
+	10, // 26: vertebra.v1.PointerProducer.UpdatePointer:output_type -> google.api.HttpBody
+	10, // 27: vertebra.v1.PointerProducer.DeletePointer:output_type -> google.api.HttpBody
+	10, // 28: vertebra.v1.PointerConsumer.SearchPointers:output_type -> google.api.HttpBody
+	10, // 29: vertebra.v1.PointerConsumer.SearchPointersByBody:output_type -> google.api.HttpBody
+	10, // 30: vertebra.v1.PointerConsumer.ReadPointer:output_type -> google.api.HttpBody
+	10, // 31: vertebra.v1.PointerConsumer.CountPointers:output_type -> google.api.HttpBody
+	20, // [20:32] is the sub-list for method output_type
+	8,  // [8:20] is the sub-list for method input_type
+	8,  // [8:8] is the sub-list for extension type_name
+	8,  // [8:8] is the sub-list for extension extendee
+	0,  // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_vertebra_v1_pointers_proto_init() }
@@ -646,13 +731,14 @@ func file_vertebra_v1_pointers_proto_init() {
 	file_vertebra_v1_pointers_proto_msgTypes[6].OneofWrappers = []any{}
 	file_vertebra_v1_pointers_proto_msgTypes[7].OneofWrappers = []any{}
 	file_vertebra_v1_pointers_proto_msgTypes[8].OneofWrappers = []any{}
+	file_vertebra_v1_pointers_proto_msgTypes[9].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_vertebra_v1_pointers_proto_rawDesc), len(file_vertebra_v1_pointers_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   9,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -190,6 +190,41 @@ func local_request_PointerProducer_ReadOwnPointer_0(ctx context.Context, marshal
 	return msg, metadata, err
 }
 
+var filter_PointerProducer_ListOwnPointers_0 = &utilities.DoubleArray{Encoding: map[string]int{}, Base: []int(nil), Check: []int(nil)}
+
+func request_PointerProducer_ListOwnPointers_0(ctx context.Context, marshaler runtime.Marshaler, client PointerProducerClient, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
+	var (
+		protoReq ListOwnPointersRequest
+		metadata runtime.ServerMetadata
+	)
+	if err := req.ParseForm(); err != nil {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "%v", err)
+	}
+	if err := runtime.PopulateQueryParameters(&protoReq, req.Form, filter_PointerProducer_ListOwnPointers_0); err != nil {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "%v", err)
+	}
+	if req.Body != nil {
+		_, _ = io.Copy(io.Discard, req.Body)
+	}
+	msg, err := client.ListOwnPointers(ctx, &protoReq, grpc.Header(&metadata.HeaderMD), grpc.Trailer(&metadata.TrailerMD))
+	return msg, metadata, err
+}
+
+func local_request_PointerProducer_ListOwnPointers_0(ctx context.Context, marshaler runtime.Marshaler, server PointerProducerServer, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
+	var (
+		protoReq ListOwnPointersRequest
+		metadata runtime.ServerMetadata
+	)
+	if err := req.ParseForm(); err != nil {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "%v", err)
+	}
+	if err := runtime.PopulateQueryParameters(&protoReq, req.Form, filter_PointerProducer_ListOwnPointers_0); err != nil {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "%v", err)
+	}
+	msg, err := server.ListOwnPointers(ctx, &protoReq)
+	return msg, metadata, err
+}
+
 func request_PointerProducer_UpdatePointer_0(ctx context.Context, marshaler runtime.Marshaler, client PointerProducerClient, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
 	var (
 		protoReq UpdatePointerRequest
@@ -516,6 +551,26 @@ func RegisterPointerProducerHandlerServer(ctx context.Context, mux *runtime.Serv
 		}
 		forward_PointerProducer_ReadOwnPointer_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
 	})
+	mux.Handle(http.MethodGet, pattern_PointerProducer_ListOwnPointers_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
+		ctx, cancel := context.WithCancel(req.Context())
+		defer cancel()
+		var stream runtime.ServerTransportStream
+		ctx = grpc.NewContextWithServerTransportStream(ctx, &stream)
+		inboundMarshaler, outboundMarshaler := runtime.MarshalerForRequest(mux, req)
+		annotatedContext, err := runtime.AnnotateIncomingContext(ctx, mux, req, "/vertebra.v1.PointerProducer/ListOwnPointers", runtime.WithHTTPPathPattern("/record-locator/producer/FHIR/R4/DocumentReference/$inventory"))
+		if err != nil {
+			runtime.HTTPError(ctx, mux, outboundMarshaler, w, req, err)
+			return
+		}
+		resp, md, err := local_request_PointerProducer_ListOwnPointers_0(annotatedContext, inboundMarshaler, server, req, pathParams)
+		md.HeaderMD, md.TrailerMD = metadata.Join(md.HeaderMD, stream.Header()), metadata.Join(md.TrailerMD, stream.Trailer())
+		annotatedContext = runtime.NewServerMetadataContext(annotatedContext, md)
+		if err != nil {
+			runtime.HTTPError(annotatedContext, mux, outboundMarshaler, w, req, err)
+			return
+		}
+		forward_PointerProducer_ListOwnPointers_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
+	})
 	mux.Handle(http.MethodPut, pattern_PointerProducer_UpdatePointer_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
 		ctx, cancel := context.WithCancel(req.Context())
 		defer cancel()
@@ -771,6 +826,23 @@ func RegisterPointerProducerHandlerClient(ctx context.Context, mux *runtime.Serv
 		}
 		forward_PointerProducer_ReadOwnPointer_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
 	})
+	mux.Handle(http.MethodGet, pattern_PointerProducer_ListOwnPointers_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
+		ctx, cancel := context.WithCancel(req.Context())
+		defer cancel()
+		inboundMarshaler, outboundMarshaler := runtime.MarshalerForRequest(mux, req)
+		annotatedContext, err := runtime.AnnotateContext(ctx, mux, req, "/vertebra.v1.PointerProducer/ListOwnPointers", runtime.WithHTTPPathPattern("/record-locator/producer/FHIR/R4/DocumentReference/$inventory"))
+		if err != nil {
+			runtime.HTTPError(ctx, mux, outboundMarshaler, w, req, err)
+			return
+		}
+		resp, md, err := request_PointerProducer_ListOwnPointers_0(annotatedContext, inboundMarshaler, client, req, pathParams)
+		annotatedContext = runtime.NewServerMetadataContext(annotatedContext, md)
+		if err != nil {
+			runtime.HTTPError(annotatedContext, mux, outboundMarshaler, w, req, err)
+			return
+		}
+		forward_PointerProducer_ListOwnPointers_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
+	})
 	mux.Handle(http.MethodPut, pattern_PointerProducer_UpdatePointer_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
 		ctx, cancel := context.WithCancel(req.Context())
 		defer cancel()
@@ -814,6 +886,7 @@ var (
 	pattern_PointerProducer_SearchOwnPointers_0       = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 2, 2, 2, 3, 2, 4}, []string{"record-locator", "producer", "FHIR", "R4", "DocumentReference"}, ""))
 	pattern_PointerProducer_SearchOwnPointersByBody_0 = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 2, 2, 2, 3, 2, 4, 2, 5}, []string{"record-locator", "producer", "FHIR", "R4", "DocumentReference", "_search"}, ""))
 	pattern_PointerProducer_ReadOwnPointer_0          = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 2, 2, 2, 3, 2, 4, 1, 0, 4, 1, 5, 5}, []string{"record-locator", "producer", "FHIR", "R4", "DocumentReference", "id"}, ""))
+	pattern_PointerProducer_ListOwnPointers_0         = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 2, 2, 2, 3, 2, 4, 2, 5}, []string{"record-locator", "producer", "FHIR", "R4", "DocumentReference", "$inventory"}, ""))
 	pattern_PointerProducer_UpdatePointer_0           = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 2, 2, 2, 3, 2, 4, 1, 0, 4, 1, 5, 5}, []string{"record-locator", "producer", "FHIR", "R4", "DocumentReference", "id"}, ""))
 	pattern_PointerProducer_DeletePointer_0           = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 2, 2, 2, 3, 2, 4, 1, 0, 4, 1, 5, 5}, []string{"record-locator", "producer", "FHIR", "R4", "DocumentReference", "id"}, ""))
 )
@@ -824,6 +897,7 @@ var (
 	forward_PointerProducer_SearchOwnPointers_0       = runtime.ForwardResponseMessage
 	forward_PointerProducer_SearchOwnPointersByBody_0 = runtime.ForwardResponseMessage
 	forward_PointerProducer_ReadOwnPointer_0          = runtime.ForwardResponseMessage
+	forward_PointerProducer_ListOwnPointers_0         = runtime.ForwardResponseMessage
 	forward_PointerProducer_UpdatePointer_0           = runtime.ForwardResponseMessage
 	forward_PointerProducer_DeletePointer_0           = runtime.ForwardResponseMessage
 )

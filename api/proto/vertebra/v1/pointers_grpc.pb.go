@@ -25,6 +25,7 @@ const (
 	PointerProducer_SearchOwnPointers_FullMethodName       = "/vertebra.v1.PointerProducer/SearchOwnPointers"
 	PointerProducer_SearchOwnPointersByBody_FullMethodName = "/vertebra.v1.PointerProducer/SearchOwnPointersByBody"
 	PointerProducer_ReadOwnPointer_FullMethodName          = "/vertebra.v1.PointerProducer/ReadOwnPointer"
+	PointerProducer_ListOwnPointers_FullMethodName         = "/vertebra.v1.PointerProducer/ListOwnPointers"
 	PointerProducer_UpdatePointer_FullMethodName           = "/vertebra.v1.PointerProducer/UpdatePointer"
 	PointerProducer_DeletePointer_FullMethodName           = "/vertebra.v1.PointerProducer/DeletePointer"
 )
@@ -53,6 +54,10 @@ type PointerProducerClient interface {
 	SearchOwnPointersByBody(ctx context.Context, in *SearchByBodyRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
 	// Read one of the organisation's own pointers.
 	ReadOwnPointer(ctx context.Context, in *ReadPointerRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
+	// List all of the organisation's own pointers.
+	//
+	// A pointer that exists throughout appears on exactly one page. A page may be short or empty before the last.
+	ListOwnPointers(ctx context.Context, in *ListOwnPointersRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
 	// Update a pointer. Its patient and type cannot change.
 	UpdatePointer(ctx context.Context, in *UpdatePointerRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
 	// Delete a pointer permanently.
@@ -117,6 +122,16 @@ func (c *pointerProducerClient) ReadOwnPointer(ctx context.Context, in *ReadPoin
 	return out, nil
 }
 
+func (c *pointerProducerClient) ListOwnPointers(ctx context.Context, in *ListOwnPointersRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(httpbody.HttpBody)
+	err := c.cc.Invoke(ctx, PointerProducer_ListOwnPointers_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *pointerProducerClient) UpdatePointer(ctx context.Context, in *UpdatePointerRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(httpbody.HttpBody)
@@ -161,6 +176,10 @@ type PointerProducerServer interface {
 	SearchOwnPointersByBody(context.Context, *SearchByBodyRequest) (*httpbody.HttpBody, error)
 	// Read one of the organisation's own pointers.
 	ReadOwnPointer(context.Context, *ReadPointerRequest) (*httpbody.HttpBody, error)
+	// List all of the organisation's own pointers.
+	//
+	// A pointer that exists throughout appears on exactly one page. A page may be short or empty before the last.
+	ListOwnPointers(context.Context, *ListOwnPointersRequest) (*httpbody.HttpBody, error)
 	// Update a pointer. Its patient and type cannot change.
 	UpdatePointer(context.Context, *UpdatePointerRequest) (*httpbody.HttpBody, error)
 	// Delete a pointer permanently.
@@ -189,6 +208,9 @@ func (UnimplementedPointerProducerServer) SearchOwnPointersByBody(context.Contex
 }
 func (UnimplementedPointerProducerServer) ReadOwnPointer(context.Context, *ReadPointerRequest) (*httpbody.HttpBody, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReadOwnPointer not implemented")
+}
+func (UnimplementedPointerProducerServer) ListOwnPointers(context.Context, *ListOwnPointersRequest) (*httpbody.HttpBody, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListOwnPointers not implemented")
 }
 func (UnimplementedPointerProducerServer) UpdatePointer(context.Context, *UpdatePointerRequest) (*httpbody.HttpBody, error) {
 	return nil, status.Error(codes.Unimplemented, "method UpdatePointer not implemented")
@@ -307,6 +329,24 @@ func _PointerProducer_ReadOwnPointer_Handler(srv interface{}, ctx context.Contex
 	return interceptor(ctx, in, info, handler)
 }
 
+func _PointerProducer_ListOwnPointers_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListOwnPointersRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PointerProducerServer).ListOwnPointers(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: PointerProducer_ListOwnPointers_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PointerProducerServer).ListOwnPointers(ctx, req.(*ListOwnPointersRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _PointerProducer_UpdatePointer_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(UpdatePointerRequest)
 	if err := dec(in); err != nil {
@@ -369,6 +409,10 @@ var PointerProducer_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ReadOwnPointer",
 			Handler:    _PointerProducer_ReadOwnPointer_Handler,
+		},
+		{
+			MethodName: "ListOwnPointers",
+			Handler:    _PointerProducer_ListOwnPointers_Handler,
 		},
 		{
 			MethodName: "UpdatePointer",

@@ -25,6 +25,7 @@ operations:
 signatures:
   CountPointers: {response: Bundle, required: ["subject:identifier"]}
   CreatePointer: {request: DocumentReference, statuses: {200: DocumentReference, 201: OperationOutcome}}
+  ListOwnPointers: {response: Bundle}
   ReadOwnPointer: {response: DocumentReference}
   ReadPointer: {response: DocumentReference}
   SearchOwnPointers: {response: Bundle, required: ["subject:identifier"]}
@@ -100,6 +101,7 @@ examples:
     operation: SearchOwnPointersByBody
     as: app
     body: '{"subject:identifier": "https://fhir.nhs.uk/Id/nhs-number|9993997404"}'
+  - {name: list-own-pointers, summary: The practice's inventory, operation: ListOwnPointers, as: app}
   - {name: search-pointers, summary: About Megan Kenworth, operation: SearchPointers, as: app, parameters: *megan}
   - {name: search-pointers-by-body, summary: About Megan Kenworth, operation: SearchPointersByBody, as: app, bodyOf: search-own-pointers-by-body}
   - {name: count-pointers, summary: About Megan Kenworth, operation: CountPointers, as: app, parameters: *megan}
