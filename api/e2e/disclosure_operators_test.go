@@ -38,6 +38,7 @@ func operatorRequests(w *disclosureRig) map[string]string {
 		"POST /admin/v1/mailboxes":          `{"mailbox_id":"OTHER","ods_code":"RR8","password":"password","shared_key":"key"}`,
 		"GET /admin/v1/deaths/review":       "",
 		"GET /admin/v1/mailboxes":           "",
+		"DELETE /admin/v1/mailboxes":        "id=OTHER",
 		"POST /admin/v1/limits":             `{"of":"each","to":{"quota":"30000/1m"}}`,
 		"GET /admin/v1/limits":              "application=app",
 		"POST /admin/v1/applications":       `{"apiKey":"app","scopes":["eps:dispensing"]}`,

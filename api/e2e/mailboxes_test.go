@@ -413,7 +413,7 @@ func TestMailboxChunkAgain(t *testing.T) {
 	}
 }
 
-// An operator can register and list mailboxes. The list omits secrets.
+// An operator can register, list and remove mailboxes. The list omits secrets.
 func TestOperatorMailboxes(t *testing.T) {
 	t.Parallel()
 	x := newExchange(t)
@@ -436,5 +436,13 @@ func TestOperatorMailboxes(t *testing.T) {
 	}
 	if w := call(http.MethodGet, path+"?ods=X26&id=A", ""); gjson.Get(w.Body.String(), "mailboxes.#.id").Raw != `["B"]` {
 		t.Error(w.Body)
+	}
+	for _, want := range []int{http.StatusOK, http.StatusNotFound} {
+		if w := call(http.MethodDelete, path+"?id=A", ""); w.Code != want {
+			t.Errorf("a removal: %d %s, want %d", w.Code, w.Body, want)
+		}
+	}
+	if w := x.do(http.MethodGet, "A", "/inbox", nil); w.Code != http.StatusForbidden {
+		t.Errorf("the inbox of a removed mailbox: %d %s", w.Code, w.Body)
 	}
 }

@@ -118,6 +118,7 @@ func commandsTried(data, token, file string) map[string]string {
 		"load":                  "!" + file,
 		"mailbox add":           "M1 --ods A83008",
 		"mailbox list":          "",
+		"mailbox remove":        "!M9",
 		"recover":               "--data " + data,
 		"ready":                 "",
 		"licences":              "",

@@ -155,11 +155,19 @@ func Register(tx *txn.Tx, m Mailbox) error {
 	if err != nil {
 		return err
 	}
-	if found && was.ODS != m.ODS {
-		if !renamed {
-			return fmt.Errorf("%w: it belongs to %s, and cannot be transferred to %s; set renamed if only the organisation's code has changed", ErrBadMailbox, was.ODS, m.ODS)
+	owner := was.ODS
+	if !found {
+		removed, _, err := addressTable.Get(tx, removedKey(m.ID))
+		if err != nil {
+			return err
 		}
-		tx.Delete(addressKey(was.ODS, m.ID))
+		owner = removed.ODS
+	}
+	if owner != "" && owner != m.ODS {
+		if !renamed {
+			return fmt.Errorf("%w: it belongs to %s, and cannot be transferred to %s; set renamed if only the organisation's code has changed", ErrBadMailbox, owner, m.ODS)
+		}
+		tx.Delete(addressKey(owner, m.ID))
 	}
 	mailboxTable.Put(tx, registryKey(m.ID), m)
 	addressTable.Put(tx, addressKey(m.ODS, m.ID), m.address())

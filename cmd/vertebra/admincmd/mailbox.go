@@ -19,9 +19,12 @@ import (
 // MailboxCommand returns the mailbox command.
 func MailboxCommand(p *cli.Program) *cobra.Command {
 	o := &adminapi.Operator{Program: p}
-	cmd := cli.Group("mailbox", "Register and list message exchange mailboxes", mailboxAddCommand(o),
+	cmd := cli.Group("mailbox", "Register, list and remove message exchange mailboxes", mailboxAddCommand(o),
 		cli.Command("list", "List the registered mailboxes by organisation, without their secrets", cobra.NoArgs, func(ctx context.Context, _ []string) error {
 			return listMailboxes(o, ctx)
+		}),
+		cli.Command("remove ID", "Remove a mailbox; only its organisation can have the ID again", cobra.ExactArgs(1), func(ctx context.Context, args []string) error {
+			return o.Call(ctx, http.MethodDelete, "mailboxes?id="+url.QueryEscape(args[0]), nil, &struct{}{})
 		}))
 	o.Flags(cmd.PersistentFlags())
 	return cmd

@@ -2,12 +2,14 @@ package operations
 
 import (
 	"context"
+	"errors"
 	"io"
 	"net/url"
 
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/api/services/mailboxes"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -16,12 +18,14 @@ const maxMailboxBytes = 256 << 10
 
 // adminCalls returns the service's admin endpoints:
 //
-//	POST /admin/v1/mailboxes {"mailbox_id": "...", ...}   registers or replaces a mailbox
-//	GET  /admin/v1/mailboxes?ods=&id=                     lists the mailboxes after that one, without secrets
+//	POST   /admin/v1/mailboxes {"mailbox_id": "...", ...}   registers or replaces a mailbox
+//	GET    /admin/v1/mailboxes?ods=&id=                     lists the mailboxes after that one, without secrets
+//	DELETE /admin/v1/mailboxes?id=                          removes a mailbox
 func (s *Server) adminCalls() []service.AdminCall {
 	return []service.AdminCall{
 		{Pattern: "POST /admin/v1/mailboxes", MaxBodyBytes: maxMailboxBytes, Handle: s.register},
 		{Pattern: "GET /admin/v1/mailboxes", Handle: s.addresses},
+		{Pattern: "DELETE /admin/v1/mailboxes", Handle: s.remove},
 	}
 }
 
@@ -32,6 +36,18 @@ func (s *Server) register(ctx context.Context, _ url.Values, body io.Reader) (an
 	}
 	err := s.env.Store.Update(ctx, mailboxes.RegistrySubject(m.ID), func(tx *txn.Tx) error { return mailboxes.Register(tx, m) })
 	return struct{}{}, service.AsBadOperation(err, mailboxes.ErrBadMailbox)
+}
+
+func (s *Server) remove(ctx context.Context, query url.Values, _ io.Reader) (any, error) {
+	if !s.env.Supports(versions.Release10) { // an older node would let another organisation take the ID
+		return nil, &service.BadOperationError{Reason: "a mailbox cannot be removed until the upgrade is finalised"}
+	}
+	id := query.Get("id")
+	err := s.env.Store.Update(ctx, mailboxes.RegistrySubject(id), func(tx *txn.Tx) error { return mailboxes.Remove(tx, id) })
+	if errors.Is(err, mailboxes.ErrNoMailbox) {
+		return nil, &service.NoSuchObjectError{Reason: "there is no such mailbox"}
+	}
+	return struct{}{}, err
 }
 
 func (s *Server) addresses(ctx context.Context, query url.Values, _ io.Reader) (any, error) {
