@@ -24,6 +24,7 @@ func (p *peerServer) configureTransport(c *transport.Config) {
 	c.Admits = p.admits
 	c.WhileFollowing = p.whileFollowing
 	c.ScreenVoteRequest = p.checkVoteRequest
+	c.ScreenAppend = p.screenAppend
 	c.AppendNote = p.host.AppendHolders
 	c.OnNote = p.onHolders
 	c.OnMatched = p.onMatched
@@ -77,6 +78,13 @@ func (p *peerServer) admits(group uint32, term uint64) bool {
 func (p *peerServer) whileFollowing(group uint32, term uint64, do func()) bool {
 	r := p.replicas.replica(group)
 	return r != nil && r.Group() != nil && r.Group().WhileFollowing(term, do)
+}
+
+// screenAppend lets the local replica remove from an append the entries that it has compacted.
+func (p *peerServer) screenAppend(group uint32, request *raft.AppendEntriesRequest) {
+	if r := p.replicas.replica(group); r != nil && r.Group() != nil {
+		r.Group().History.ScreenAppend(request)
+	}
 }
 
 // checkVoteRequest lets the local replica inspect a vote request, and the candidate's log history, before raft handles it.

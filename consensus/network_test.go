@@ -26,6 +26,8 @@ type network struct {
 
 	mu  sync.Mutex
 	cut map[string]bool
+	// unheard names a node whose responses to appends are lost.
+	unheard string
 	// overshoots makes Restore fetch the most advanced replica's state.
 	overshoots bool
 	// forgetful injects a bug: removed servers do not call Leave.
@@ -112,17 +114,48 @@ func capCommit(args *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
 }
 
 func (l link) AppendEntries(id raft.ServerID, at raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	return l.InmemTransport.AppendEntries(id, at, capCommit(args), resp)
+	request := capCommit(args)
+	if r := l.net.nodes[string(id)]; r != nil {
+		if g, _ := r.now(); g != nil {
+			g.History.ScreenAppend(request)
+		}
+	}
+	err := l.InmemTransport.AppendEntries(id, at, request, resp)
+	if l.net.isUnheard(id) {
+		return errUnheard
+	}
+	return err
+}
+
+var errUnheard = errors.New("the response was lost")
+
+func (n *network) setUnheard(name string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.unheard = name
+}
+
+func (n *network) isUnheard(id raft.ServerID) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.unheard == string(id)
 }
 
 func (l link) AppendEntriesPipeline(id raft.ServerID, at raft.ServerAddress) (raft.AppendPipeline, error) {
 	p, err := l.InmemTransport.AppendEntriesPipeline(id, at)
-	return cappedPipeline{p}, err
+	return cappedPipeline{p, l.net, id}, err
 }
 
-type cappedPipeline struct{ raft.AppendPipeline }
+type cappedPipeline struct {
+	raft.AppendPipeline
+	net *network
+	to  raft.ServerID
+}
 
 func (p cappedPipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+	if p.net.isUnheard(p.to) {
+		return nil, errUnheard
+	}
 	return p.AppendPipeline.AppendEntries(capCommit(args), resp)
 }
 

@@ -47,6 +47,8 @@ type Config struct {
 	// ScreenVoteRequest, if set, is called with each vote request before raft receives it, and may block. See
 	// consensus.Group.ScreenVoteRequest.
 	ScreenVoteRequest func(group uint32, request any)
+	// ScreenAppend, if set, may shorten each append before raft receives it. It must not block.
+	ScreenAppend func(group uint32, request *raft.AppendEntriesRequest)
 	// OnMatched, if set, is called when a peer's log is known to match this leader's through index, before raft sees
 	// the response. Like OnVisible, it runs on the read loop and must not block.
 	OnMatched func(group uint32, peer raft.ServerID, term, index uint64)

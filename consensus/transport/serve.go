@@ -111,6 +111,9 @@ func (s *session) receiveRaft(f frame) error {
 func (s *session) dispatch(g *Group, id uint64, request any) {
 	p := urgent
 	a, isAppend := request.(*raft.AppendEntriesRequest) // the inbox may modify it once it is delivered
+	if screen := s.node.config.ScreenAppend; isAppend && screen != nil {
+		screen(g.id, a)
+	}
 	if isAppend && len(a.Entries) == 0 {
 		p |= lingering
 	}
