@@ -169,7 +169,8 @@ var forbidden = []struct {
 		return i.own && within(i.from, "cluster/admission")
 	}},
 	{"jobs belong to a shard and must not import the node", func(i imports) bool {
-		return i.own && !i.test && within(i.from, "cluster/jobs") && within(i.to, "cluster") && !within(i.to, "cluster/shard", "cluster/jobs", "cluster/faultpoint", scheduler)
+		return i.own && !i.test && within(i.from, "cluster/jobs") && within(i.to, "cluster") &&
+			!within(i.to, "cluster/shard", "cluster/jobs", "cluster/placement", "cluster/faultpoint", scheduler)
 	}},
 	{"control must not import the node that runs it", func(i imports) bool {
 		return i.own && within(i.from, "cluster/control") && (i.to == "cluster" || i.to == "cluster/datadir")
