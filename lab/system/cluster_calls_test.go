@@ -26,7 +26,12 @@ import (
 // post sends a request directly to the cluster API.
 func (s *clusterStage) post(t *testing.T, path, body string, header ...string) (*http.Response, string) {
 	t.Helper()
-	request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+s.admin.Address()+"/cluster/v1/"+path, strings.NewReader(body))
+	return s.postTo(t, "/cluster/v1/"+path, body, header...)
+}
+
+func (s *clusterStage) postTo(t *testing.T, path, body string, header ...string) (*http.Response, string) {
+	t.Helper()
+	request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+s.admin.Address()+path, strings.NewReader(body))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -125,12 +130,8 @@ func TestClusterRejectsCrossOriginRequests(t *testing.T) {
 		if resp, _ := stage.post(t, "nodes/n1/drain", "{}", header[0], header[1]); resp.StatusCode != http.StatusForbidden {
 			t.Errorf("%v: %d", header, resp.StatusCode)
 		}
-		request := httptest.NewRequest(http.MethodPost, "http://"+stage.admin.Address()+"/admin/v1/applications", strings.NewReader("{}"))
-		request.Header.Set(header[0], header[1])
-		resp := httptest.NewRecorder()
-		stage.admin.Server.Handler.ServeHTTP(resp, request)
-		if resp.Code != http.StatusForbidden {
-			t.Errorf("of the node's own, %v: %d", header, resp.Code)
+		if resp, _ := stage.postTo(t, "/admin/v1/applications", "{}", header[0], header[1]); resp.StatusCode != http.StatusForbidden {
+			t.Errorf("of the node's own, %v: %d", header, resp.StatusCode)
 		}
 	}
 	if len(stage.cluster.requests) > 0 {
