@@ -111,7 +111,8 @@ func openStage(t *testing.T, cluster *fakeCluster) *clusterStage {
 
 func openAdmin(t *testing.T, log *slog.Logger) *node.AdminServer {
 	t.Helper()
-	admin, err := node.StartAdmin(node.Settings{Admin: "127.0.0.1:0"}, prometheus.NewRegistry(), func() error { return nil }, log)
+	// Some tests call the handler without a connection, whose user only a sandbox does not ask for.
+	admin, err := node.StartAdmin(node.Settings{Admin: "127.0.0.1:0", Sandbox: true}, prometheus.NewRegistry(), func() error { return nil }, log)
 	if err != nil {
 		t.Fatal(err)
 	}
