@@ -57,38 +57,33 @@ func (l *AllergyList) with(list []string, name string) []string {
 	return append(list, name)
 }
 
-// qualifies matches a title or a status that the list repeats beside an allergy. Free text never makes one ended.
+// qualifies matches a title that the list repeats beside an allergy. Free text never makes one ended.
 var qualifies = regexp.MustCompile(`(?i)^.{0,40}\b(resolved|inactive|ended|refuted|unconfirmed|error)\b.{0,40}$`)
 
-// addSection adds each paragraph and row. A row gives only its description if that names the allergy, because the other
-// columns can have long notes.
+// addSection adds each paragraph and row.
 func (l *AllergyList) addSection(section Section) {
-	add := func(lines []line, name, status string) {
+	add := func(lines []line, name string) {
 		if saysNothing(lines) {
 			if !slices.ContainsFunc(lines, line.isHeading) && deniesAllergy.MatchString(name) {
 				l.Denial = name
 			}
 			return
 		}
-		for _, qualifier := range []string{status, section.Title} {
-			if qualifies.MatchString(qualifier) {
-				name += " (" + qualifier + ")"
-			}
+		if qualifies.MatchString(section.Title) {
+			name += " (" + section.Title + ")"
 		}
 		l.Current = l.with(l.Current, name)
 	}
 	for _, b := range section.Blocks {
-		add(b.lines, b.Text, "")
+		add(b.lines, b.Text)
 		if b.cell(b.Head, "Description") == "" { // some systems put their content in header cells
-			add(b.Head.lines, join(", ", b.Head.Cells), "")
+			add(b.Head.lines, join(", ", b.Head.Cells))
 		}
 		for _, row := range b.Rows {
-			description := b.cell(row, "Description")
-			isWhole := description != "" && saysNothing(row.lines)
-			if isWhole || statesSomething(description) {
-				add(row.lines, description, b.cell(row, "Status"))
+			if description := b.cell(row, "Description"); description != "" && saysNothing(row.lines) {
+				add(row.lines, description)
 			} else {
-				add(row.lines, join(", ", row.Cells), "")
+				add(row.lines, b.describeAllergy(row))
 			}
 		}
 	}

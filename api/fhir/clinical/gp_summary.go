@@ -2,7 +2,9 @@ package clinical
 
 import (
 	"cmp"
+	"regexp"
 	"slices"
+	"strings"
 
 	"vertebra/api/fhir"
 )
@@ -126,7 +128,17 @@ func (g *GPSummary) NotSummarised() []string {
 // Unrecognised returns the names of the sections that say something, and that no view understands. They may hold
 // allergies, so a view must point to them wherever it lists those.
 func (g *GPSummary) Unrecognised() []string {
-	return g.names(func(s Section) bool { return s.Kinds == 0 && (!s.SaysNothing() || s.Damaged) })
+	return g.names(func(s Section) bool { return s.Kinds == 0 && (!s.SaysNothing() && !s.isTitlePage() || s.Damaged) })
+}
+
+// titlePageLine matches the lines that begin every summary: its disclaimer, time, author and practice's address.
+var titlePageLine = regexp.MustCompile(`(?i)^(general practice summary$|summary (created|sent)\b|created by\b|` +
+	`this summary\b|sourced from\b)|\b[a-z]{1,2}\d[a-z\d]? ?\d[a-z]{2}$`)
+
+// isTitlePage reports whether a section is the standard heading of a summary, and has nothing else.
+func (s Section) isTitlePage() bool {
+	isOther := func(l line) bool { return !titlePageLine.MatchString(l.text) || allergyTitle.MatchString(l.text) }
+	return strings.EqualFold(s.name, "General Practice Summary") && !slices.ContainsFunc(s.lines, isOther)
 }
 
 // names returns the distinct names of some sections.
