@@ -3,6 +3,7 @@ package results
 import (
 	"cmp"
 	"iter"
+	"strconv"
 
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/params"
@@ -16,44 +17,88 @@ func firstReport(bundle *fhir.Value) *fhir.Value {
 	return fhir.NewArray(resourcesOf(bundle, reportRule.Type)...).At(0)
 }
 
-// reportOf returns the elements that a search shows of a document's first DiagnosticReport.
+// otherReportURL identifies the extension by which a listed report refers to another report of its document.
+const otherReportURL = "urn:vertebra:other-report"
+
+// reportOf returns what a search shows of a document: its first DiagnosticReport, which contains the others.
 func reportOf(bundle *fhir.Value) *fhir.Value {
+	resources := indexResources(bundle)
+	report := listedReport(resources, firstReport(bundle))
+	var others, links []*fhir.Value
+	for i, source := range resourcesOf(bundle, reportRule.Type) {
+		if i == 0 {
+			continue
+		}
+		other, id := listedReport(resources, source), "report-"+strconv.Itoa(i+1)
+		other.Set("id", fhir.NewString(id))
+		others = append(others, other)
+		links = append(links, fhir.Object("url", otherReportURL, "valueReference", fhir.Object("reference", "#"+id)))
+	}
+	if others != nil {
+		report.Set("contained", fhir.NewArray(others...))
+		report.Set("extension", fhir.NewArray(links...))
+	}
+	return report
+}
+
+// resourceIndex maps the references by which a document can name its resources to those resources.
+type resourceIndex map[string]*fhir.Value
+
+func indexResources(bundle *fhir.Value) resourceIndex {
+	index := resourceIndex{}
+	for _, entry := range bundle.Get("entry").List() {
+		resource := entry.Get("resource")
+		relative := resource.Get("resourceType").Str() + "/" + resource.Get("id").Str()
+		for _, reference := range []string{entry.Get("fullUrl").Str(), relative} {
+			index[reference] = cmp.Or(index[reference], resource)
+		}
+	}
+	delete(index, "")
+	return index
+}
+
+// resolver returns a function that finds the target of a Reference in a report, or nil.
+func (index resourceIndex) resolver(report *fhir.Value) func(*fhir.Value) *fhir.Value {
+	contained := resourceIndex{}
+	for _, resource := range report.Get("contained").List() {
+		contained["#"+resource.Get("id").Str()] = resource
+	}
+	return func(reference *fhir.Value) *fhir.Value {
+		name := reference.Get("reference").Str()
+		return cmp.Or(index[name], contained[name])
+	}
+}
+
+// listedReport returns the elements that a search shows of a DiagnosticReport, which may be nil.
+func listedReport(resources resourceIndex, source *fhir.Value) *fhir.Value {
 	report := fhir.Object("resourceType", reportRule.Type, "status", "unknown",
 		"code", fhir.Object("text", "Laboratory report"))
-	first := firstReport(bundle)
 	for _, name := range []string{"status", "code", "effectiveDateTime", "effectivePeriod", "issued", "conclusion"} {
-		if element := first.Get(name); element != nil {
+		if element := source.Get(name); element != nil {
 			report.Set(name, element)
 		}
 	}
-	if tests := testsOf(bundle, first); tests != nil {
+	resolve := resources.resolver(source)
+	if report.Get("effectiveDateTime") == nil && report.Get("effectivePeriod") == nil {
+		collection := resolve(source.Get("specimen").At(0)).Get("collection")
+		if taken := cmp.Or(collection.Get("collectedDateTime"), collection.Get("collectedPeriod").Get("start")); taken != nil {
+			report.Set("effectiveDateTime", taken)
+		}
+	}
+	if tests := testsOf(resolve, source); tests != nil {
 		report.Set("result", fhir.NewArray(tests...))
 	}
 	return report
 }
 
 // testsOf returns a Reference that has only a display for each named Observation in a report's result.
-func testsOf(bundle, report *fhir.Value) (tests []*fhir.Value) {
-	if len(report.Get("result").List()) == 0 {
-		return nil
-	}
-	observations := map[string]*fhir.Value{}
-	add := func(reference string, resource *fhir.Value) {
-		if reference != "" && observations[reference] == nil && isObservation(resource) {
-			observations[reference] = resource
-		}
-	}
-	for _, entry := range bundle.Get("entry").List() {
-		add(entry.Get("fullUrl").Str(), entry.Get("resource"))
-	}
-	for _, resource := range resourcesOf(bundle, "Observation") {
-		add("Observation/"+resource.Get("id").Str(), resource)
-	}
-	for _, resource := range report.Get("contained").List() {
-		add("#"+resource.Get("id").Str(), resource)
-	}
+func testsOf(resolve func(*fhir.Value) *fhir.Value, report *fhir.Value) (tests []*fhir.Value) {
 	for _, reference := range report.Get("result").List() {
-		code := observations[reference.Get("reference").Str()].Get("code")
+		test := resolve(reference)
+		if !isObservation(test) {
+			continue
+		}
+		code := test.Get("code")
 		name := code.Get("text").Str()
 		for _, coding := range code.Get("coding").List() {
 			name = cmp.Or(name, coding.Get("display").Str())
@@ -85,10 +130,10 @@ func observationsOf(bundle *fhir.Value) (all []*fhir.Value) {
 	return all
 }
 
-// codesOf yields the codings by which a search finds a document, as "system|code": those of its first DiagnosticReport
-// and of all its Observations.
+// codesOf yields the codings by which a search finds a document, as "system|code": those of its DiagnosticReports and
+// Observations.
 func codesOf(bundle *fhir.Value) iter.Seq[string] {
-	coded := append([]*fhir.Value{firstReport(bundle)}, observationsOf(bundle)...)
+	coded := append(resourcesOf(bundle, reportRule.Type), observationsOf(bundle)...)
 	return func(yield func(string) bool) {
 		for _, resource := range coded {
 			for _, coding := range resource.Get("code").Get("coding").List() {

@@ -59,6 +59,8 @@ type result struct {
 	AllCodes bool     `json:"allCodes,omitempty"`
 	// Report is the result of reportOf, unless that is larger than maxReportBytes.
 	Report json.RawMessage `json:"report,omitempty"`
+	// AllReports is set if Codes and Report cover every report of the document. Releases before 0.10 describe the first.
+	AllReports bool `json:"allReports,omitempty"`
 
 	// logIndex orders the results that were stored at the same time.
 	logIndex uint64
@@ -73,7 +75,7 @@ const aliasKind = "Bundle"
 func (res *result) describe(d document) {
 	report := reportOf(d.bundle)
 	res.Requester, res.Status, res.Codes, res.AllCodes = d.requester, report.Get("status").Str(), nil, true
-	res.ReportNumber = reportNumber(d.bundle)
+	res.ReportNumber, res.AllReports = reportNumber(d.bundle), true
 	size := 0
 	for code := range codesOf(d.bundle) {
 		if slices.Contains(res.Codes, code) {
@@ -136,7 +138,7 @@ func (res result) parsedDocument(r record.Reader, hidden *people.Redaction) (*fh
 // report returns the result of reportOf. For a restricted patient it starts from the redacted document, because the
 // conclusion may repeat an address that only the document has.
 func (res result) report(r record.Reader, hidden *people.Redaction) (*fhir.Value, error) {
-	if res.Report != nil && !res.isLegacy() && hidden == nil {
+	if res.Report != nil && res.AllReports && hidden == nil {
 		return rest.Decode(res.Report)
 	}
 	bundle, err := res.parsedDocument(r, hidden)
@@ -157,7 +159,7 @@ func (res result) isVisibleTo(caller access.Caller, now time.Time) bool {
 
 // hasCode reports whether the search parameter code matches the result. It reads the document only if Codes cannot tell.
 func (res result) hasCode(r record.Reader, token string) (bool, error) {
-	if found := matchesCode(slices.Values(res.Codes), token); found || res.AllCodes {
+	if found := matchesCode(slices.Values(res.Codes), token); found || res.AllCodes && res.AllReports {
 		return found, nil
 	}
 	bundle, err := res.parsedDocument(r, nil)

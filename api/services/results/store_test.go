@@ -127,7 +127,7 @@ func (f *fixture) listed(path string) string {
 // downgrade rewrites the results as a release of format 3 stores them.
 func (f *fixture) downgrade() {
 	f.rewrite(func(res *result) {
-		res.Sender, res.ReportNumber, res.AllCodes, res.Codes = "", "", false, nil
+		res.Sender, res.ReportNumber, res.AllCodes, res.Codes, res.AllReports = "", "", false, nil, false
 		res.Report, _ = sjson.DeleteBytes(res.Report, "result")
 	})
 }
@@ -361,5 +361,26 @@ func TestACorrectionSeesTheResultsThatOvertakeIt(t *testing.T) {
 		if got := f.listed("conclusion"); err != nil || got != want {
 			t.Errorf("got %s, %v, want %s", got, err, want)
 		}
+	}
+}
+
+func TestEveryReportOfADocumentIsListed(t *testing.T) {
+	f := newFixture(t)
+	f.send(labA, withReport(`"conclusion":"Normal"`,
+		`{"fullUrl":"s","resource":{"resourceType":"Specimen","collection":{"collectedDateTime":"2019-01-02"}}}`,
+		`{"resource":{"resourceType":"DiagnosticReport","status":"final","conclusion":"Critical",
+			"specimen":[{"reference":"s"}],"code":{"coding":[{"system":"s","code":"second"}]}}}`))
+	for _, format := range []string{"current", "0.9"} {
+		const want = `[["Critical","2019-01-02"]]`
+		if got := f.listed("contained.0.[conclusion,effectiveDateTime]"); got != want {
+			t.Errorf("%s: listed %s, want %s", format, got, want)
+		}
+		if found, err := f.visibleTo(access.HealthcareWorker)[0].hasCode(f.shard, "second"); !found || err != nil {
+			t.Errorf("%s: the second report's code: got %v, %v", format, found, err)
+		}
+		f.rewrite(func(res *result) {
+			res.AllReports, res.Codes = false, nil
+			res.Report, _ = sjson.DeleteBytes(res.Report, "contained")
+		})
 	}
 }
