@@ -25,15 +25,18 @@ type planner struct {
 	op    operation
 	// For a preview: what the user should know, and the elements in which two Patients differ.
 	warnings, differences []string
+	// seen holds each number that the plan has read.
+	seen []number
 }
 
 // number is the state of one NHS number when an operation is planned.
 type number struct {
 	people.Holder
-	patient      []byte
-	decision     people.Decision
-	listVersion  uint64
-	notDuplicate []fhir.Number
+	patient              []byte
+	version, lockVersion uint64
+	decision             people.Decision
+	listVersion          uint64
+	notDuplicate         []fhir.Number
 }
 
 // person holds all numbers of a patient, starting with the one that the request names.
@@ -72,7 +75,8 @@ func (p *planner) read(ctx context.Context, n fhir.Number, name string) (all per
 		if l.Operation != "" {
 			return busy()
 		}
-		all = append(all, number{h, bytes.Clone(patient.Body), decision, list.Version, others})
+		all = append(all, number{h, bytes.Clone(patient.Body), patient.Version, version, decision, list.Version, others})
+		p.seen = append(p.seen, all[len(all)-1])
 		if !slices.Contains(p.op.numbers(), h.Number) {
 			p.op.Locks = append(p.op.Locks, plannedLock{h.Number, version})
 		}
@@ -153,6 +157,9 @@ const maxCounted = 1000
 
 // preview returns the response that describes a planned operation.
 func (p *planner) preview(ctx context.Context, c service.Call) (fhir.Response, error) {
+	if p.op.Kind == kindNotDuplicate && p.areTwoPeople() {
+		p.warnings = append(p.warnings, "The back office has already recorded that these are two people")
+	}
 	all := []*fhir.Value{
 		outcome("This is a preview, and nothing has changed", p.warnings...), parameter("status", "valueCode", "preview"),
 	}
@@ -174,7 +181,7 @@ func (p *planner) preview(ctx context.Context, c service.Call) (fhir.Response, e
 			return fhir.Response{}, err
 		}
 	}
-	return parametersResponse(200, all...), nil
+	return parametersResponse(200, append(all, parameter(stateParameter, "valueString", p.state()))...), nil
 }
 
 // countRecords returns a parameter for each kind of record under a number. A very restricted patient has none.

@@ -27,7 +27,7 @@ func (s *server) change(ctx context.Context, name string, r *vertebrav1.Identity
 		if err != nil {
 			return none, err
 		}
-		preview := in.flag("preview")
+		preview, previewed := in.flag("preview"), in.text(stateParameter)
 		p := &planner{server: s, store: c.Store(), in: in}
 		p.op.By = attribution{User: c.Caller().User, Reason: in.reason(!preview), At: s.env.Now().UTC()}
 		p.op.Application = c.Caller().Application
@@ -43,7 +43,10 @@ func (s *server) change(ctx context.Context, name string, r *vertebrav1.Identity
 		if err != nil {
 			return none, err
 		}
-		stored, err := p.start(ctx, id, plan(p, ctx))
+		if err = plan(p, ctx); err == nil {
+			err = p.requireState(previewed)
+		}
+		stored, err := p.start(ctx, id, err)
 		if err != nil {
 			return none, err
 		}
