@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/framework/people"
 	"vertebra/storage/record"
 )
 
@@ -40,10 +41,33 @@ func (h *HistoryWriter) Write(version *record.Record) error {
 	b = fhir.AppendString(b, fhir.ETag(version.Version))
 	b = append(b, `,"lastModified":"`...)
 	b = fhir.AppendTimestamp(b, time.UnixMicro(version.Time))
-	h.buffer = append(b, `"}}`...)
+	b = append(b, '"')
+	if note := statusNote(version); note != "" {
+		b = append(b, `,"outcome":{"resourceType":"OperationOutcome","issue":[{"severity":"information",`...)
+		b = fhir.AppendString(append(b, `"code":"informational","diagnostics":`...), note)
+		b = append(b, `}]}`...)
+	}
+	h.buffer = append(b, `}}`...)
 	h.total++
 	_, err := h.out.Write(h.buffer)
 	return err
+}
+
+// statusNote says whether a version is merged or invalidated, which the Patient itself does not show. It returns "" for
+// any other version.
+func statusNote(version *record.Record) string {
+	if len(version.Body) == 0 {
+		return ""
+	}
+	switch access, err := people.AccessStatusOf(*version); {
+	case err != nil:
+		return "The status of this version cannot be read"
+	case access.Status.State == people.Invalidated:
+		return "The NHS number is invalidated"
+	case access.Status.MergedInto != "":
+		return "Merged into " + string(access.Status.MergedInto)
+	}
+	return ""
 }
 
 // Close writes the end of the Bundle, without which the output is invalid JSON.
