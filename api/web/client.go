@@ -171,9 +171,16 @@ func (a Response) Reason() string {
 		return "The response was too long or incomplete."
 	}
 	issue := a.Get("issue.0")
-	return Sentence(cmp.Or(issue.Get("diagnostics").Str, issue.Get("details.text").Str, issue.Get("details.coding.0.display").Str,
-		a.Get("error").Str, http.StatusText(a.Status)))
+	text := cmp.Or(issue.Get("diagnostics").Str, issue.Get("details.text").Str, issue.Get("details.coding.0.display").Str,
+		a.Get("error").Str, http.StatusText(a.Status))
+	if strings.Contains(text, "ACF does not permit access") { // the national text for a refusal of consent
+		return "The patient has chosen not to share their summary."
+	}
+	return Sentence(retryAdvice.ReplaceAllString(text, "Try again in a moment"))
 }
+
+// retryAdvice matches the APIs' advice to programs, which the user of a browser cannot follow.
+var retryAdvice = regexp.MustCompile(`(?i)retry the request with the same X-Request-ID`)
 
 var errTooLong = errors.New("web: the response is too long for a page")
 

@@ -1,9 +1,12 @@
 package web
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/tidwall/gjson"
 )
 
 // maxVersions is how many versions a page lists.
@@ -12,6 +15,8 @@ const maxVersions = 100
 // History is the versions of a person's record, for the template "history".
 type History struct {
 	Name string
+	// If set, Status says that the number is merged or invalidated.
+	Status string
 	// Restricted is set if any version is restricted. Only the names of changed fields are then shown.
 	Restricted bool
 	Versions   []Version
@@ -32,18 +37,21 @@ type Difference struct{ Label, Was, Now string }
 // ReadHistory converts a history Bundle, newest version first. when formats a timestamp.
 func ReadHistory(history Response, when func(instant string) string) (h History) {
 	entries := history.Get("entry").Array()
-	details := make([][]Fact, len(entries))
+	details, patients := make([][]Fact, len(entries)), make([]Patient, len(entries))
 	for i, entry := range entries {
 		written, _ := time.Parse(time.RFC3339, entry.Get("response.lastModified").Str) // the node formatted it
 		person := Patient{Result: entry.Get("resource"), Now: written}
+		patients[i] = person
 		h.Restricted = h.Restricted || person.Restricted()
 		if i == 0 {
-			h.Name = person.Name()
+			h.Name, h.Status = person.Name(), statusOf(entry)
 		}
+		security := person.Get("meta.security.0")
 		details[i] = append([]Fact{
 			{Label: "Name", Values: []string{person.Name()}}, {Label: "Born", Values: []string{person.Born()}},
 			{Label: "Gender", Values: []string{person.Gender()}}, {Label: "Died", Values: []string{person.Died()}},
-			{Label: "Confidentiality", Values: []string{person.Get("meta.security.0.display").Str}},
+			{Label: "Confidentiality", Values: []string{cmp.Or(security.Get("display").Str, security.Get("code").Str)}},
+			{Label: "Status", Values: []string{statusOf(entry)}},
 		}, person.Facts()...)
 	}
 	h.Total = len(entries)
@@ -52,16 +60,31 @@ func ReadHistory(history Response, when func(instant string) string) (h History)
 	}
 	for i, entry := range entries[:min(len(entries), maxVersions)] {
 		v := Version{Number: strings.Trim(entry.Get("response.etag").Str, `W/"`), When: when(entry.Get("response.lastModified").Str), First: i == len(entries)-1}
-		for k := 0; k < len(details[i]) && !v.First; k++ {
-			if now, was := details[i][k], details[i+1][k]; !slices.Equal(now.Values, was.Values) {
-				d := Difference{Label: now.Label}
-				if !h.Restricted {
-					d.Was, d.Now = Join("; ", was.Values...), Join("; ", now.Values...)
-				}
-				v.Changes = append(v.Changes, d)
-			}
+		if !v.First {
+			v.Changes = changes([2]Patient{patients[i+1], patients[i]}, [2][]Fact{details[i+1], details[i]})
+		}
+		for k := 0; k < len(v.Changes) && h.Restricted; k++ {
+			v.Changes[k].Was, v.Changes[k].Now = "", ""
 		}
 		h.Versions = append(h.Versions, v)
 	}
 	return h
+}
+
+// statusOf returns what a history's entry says about a merged or invalidated number, or "".
+func statusOf(entry gjson.Result) string {
+	return entry.Get("response.outcome.issue.0.diagnostics").Str
+}
+
+// changes returns every difference between a version and the next.
+func changes(versions [2]Patient, facts [2][]Fact) (all []Difference) {
+	for k, was := range facts[0] {
+		if now := facts[1][k]; !slices.Equal(now.Values, was.Values) {
+			all = append(all, Difference{now.Label, Join("; ", was.Values...), Join("; ", now.Values...)})
+		}
+	}
+	for _, c := range Contrasts(versions, facts, strings.TrimSpace) {
+		all = append(all, Difference{c.Label, Join("; ", c.Values[0]...), Join("; ", c.Values[1]...)})
+	}
+	return all
 }

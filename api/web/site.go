@@ -46,6 +46,8 @@ type Page struct {
 	Foot                 string
 	// Every is the refresh interval, or 0 for none. If Rest is set, refreshing pauses after that much inactivity.
 	Every, Rest time.Duration
+	// If set, Alive is a URL that fails once the session has ended. The script then takes the page off the screen.
+	Alive string
 	// Body is the data of the page's template "main".
 	Body any
 }
@@ -66,7 +68,7 @@ func Parse(files fs.FS) Templates {
 	frame := template.Must(template.New("").Funcs(template.FuncMap{
 		"split": strings.SplitAfter, "join": strings.Join, "isOption": func(word string) bool { return strings.HasPrefix(word, "-") && len(word) < 24 },
 		"number": Number, "date": Date, "day": day, "count": count, "latency": Latency, "figure": Figure, "sentence": Sentence, "capital": Capital,
-		"list": func(items ...string) []string { return items },
+		"newConfirmation": NewConfirmation, "list": func(items ...string) []string { return items },
 	}).ParseFS(shared, "frame.html"))
 	template.Must(frame.ParseFS(files, "templates/parts.html"))
 	pages := Templates{"notice": template.Must(template.Must(frame.Clone()).ParseFS(shared, "notice.html"))}

@@ -1,30 +1,45 @@
 package web
 
-import "net/http"
+import (
+	"cmp"
+	"net/http"
+	"time"
+)
 
-// Stream sends a GET request. If its status is 200, Stream calls begin with the response headers and then passes the
-// body on to w as it arrives; an aborted response aborts w too. Any other response is returned, and nothing is sent.
-func (c Client) Stream(w http.ResponseWriter, r Request, begin func(http.Header)) Response {
+// Stream sends a GET request. If its status is 200, Stream calls begin with the response headers. If begin returns true,
+// the body goes to w as it arrives, and an aborted response aborts w too. Otherwise nothing is sent, and Stream returns
+// the body as Do would.
+func (c Client) Stream(w http.ResponseWriter, r Request, begin func(http.Header) bool) (resp Response, sent bool) {
 	request, err := c.newRequest(c.Browser.Context(), r)
 	if err != nil {
-		return Response{Status: http.StatusBadRequest}
+		return Response{Status: http.StatusBadRequest}, false
 	}
-	response := Response{Header: http.Header{}, Curl: c.Curl(r)}
-	c.Handler.ServeHTTP(streamer{recorder{&response}, w, begin}, request)
-	return response
+	resp = Response{Header: http.Header{}, Curl: c.Curl(r)}
+	began := time.Now()
+	defer func() {
+		if !sent && recover() != nil {
+			resp.Cut, resp.Status = true, cmp.Or(resp.Status, http.StatusBadGateway)
+		}
+		resp.Took = time.Since(began)
+	}()
+	s := streamer{recorder{&resp}, w, begin, &sent}
+	c.Handler.ServeHTTP(s, request)
+	s.WriteHeader(http.StatusOK)
+	return resp, sent
 }
 
 // streamer is the http.ResponseWriter of Stream.
 type streamer struct {
 	recorder
 	browser http.ResponseWriter
-	begin   func(http.Header)
+	begin   func(http.Header) bool
+	sent    *bool
 }
 
 // WriteHeader implements http.ResponseWriter.
 func (s streamer) WriteHeader(status int) {
 	if s.resp.Status == 0 && status == http.StatusOK {
-		s.begin(s.resp.Header)
+		*s.sent = s.begin(s.resp.Header)
 	}
 	s.recorder.WriteHeader(status)
 }
@@ -32,7 +47,7 @@ func (s streamer) WriteHeader(status int) {
 // Write implements http.ResponseWriter.
 func (s streamer) Write(b []byte) (int, error) {
 	s.WriteHeader(http.StatusOK)
-	if s.resp.Status == http.StatusOK {
+	if *s.sent {
 		return s.browser.Write(b)
 	}
 	return s.recorder.Write(b)
@@ -40,7 +55,7 @@ func (s streamer) Write(b []byte) (int, error) {
 
 // FlushError is for http.ResponseController.
 func (s streamer) FlushError() error {
-	if s.resp.Status != http.StatusOK {
+	if !*s.sent {
 		return nil
 	}
 	return http.NewResponseController(s.browser).Flush()

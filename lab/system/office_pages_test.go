@@ -58,15 +58,31 @@ func TestBackOfficePages(t *testing.T) {
 	if again := v.open(page, form...).sees(200, "was merged").all(`_operations/([\w-]+)`); again[0] != operation[0] {
 		t.Error("the repeated form started another operation")
 	}
+	outcome, merge := v.url.Path, page
+	v.open(start, "task", "practice", "practice", "Y12345").sees(200, "!999 500 0156")
 	v.open(page).sees(200, "These numbers are merged").follow("Undo")
 	page, form = v.url.Path, v.decision("case 2")
+	outdated := v.open("").decision("case 2")
 	for range 2 {
 		v.open(page, form...).sees(200, "The merge was undone")
 	}
+	v.open(outcome).sees(200, "has since been undone", "is a patient of its own", "!Undo this merge")
+
+	// The preview of an undo does not apply to a later merge.
+	v.open(merge).open("", v.decision("case 4")...).sees(200, "was merged into")
+	v.open(page, outdated...).sees(409, "a record has changed", "now leads to")
+	newVisitor(t, "http://"+node.admin+"/console/versions").open("", "number", merged).sees(200, "Merged into "+kept)
+	v.open(start+"example", "", "").sees(200, "PENNYCOOK", "!999 500 0156")
+	v.open(start, "task", "practice", "practice", "Z99999").sees(200, "Unknown practice")
 
 	// Marguerite and Margaret Okafor are two people.
 	v.open(start, "task", "compare", "number", "9995000008", "other", "9995000016")
-	v.open("", v.decision("twins")...).sees(200, "Recorded as two people")
+	pair, twins := v.url.Path, v.decision("twins")
+	page = v.follow("Keep").url.Path
+	form = v.decision("one person")
+	v.open(pair, twins...).sees(200, "Recorded as two people")
+	v.open(page, form...).sees(409, "Nothing was changed", "has recorded that these are two people")
+	v.open(pair).sees(200, "has recorded that these are two people")
 	v.open(start, "task", "compare", "number", "9995000008").sees(200, "1 pair", "!999 500 0016")
 	v.open(start, "task", "compare", "number", "9995000008", "other", "9995000016").follow("Keep").
 		sees(200, "has recorded that these are two people")

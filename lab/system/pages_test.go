@@ -30,7 +30,7 @@ func fillForPages(t *testing.T, node *process) *transcriptPlayer {
 	player := &transcriptPlayer{base: node.base(), admin: "http://" + node.admin, seed: []byte(`{"seed":{}}`)}
 	player.play(t, string(steps))
 	for range 2 { // creating the example is idempotent
-		newVisitor(t, node.base()).open("/records/example", "", "").sees(200, "Allergies: Penicillin; Latex", "2 records")
+		newVisitor(t, node.base()).open("/records/example", "", "").sees(200, "Allergies: Penicillin (Anaphylaxis); Latex (Rash)", "2 records")
 	}
 	return player
 }
@@ -134,8 +134,6 @@ func (v *visitor) runCommands(least int) {
 	}
 }
 
-// TestPagesShowAccesses has a sandbox of its own, because the patient's page lists at most 200 accesses. Every view of
-// the record adds several, and every query of the audit log adds one.
 func TestPagesShowAccesses(t *testing.T) {
 	t.Parallel()
 	node := startProcess(t, builtBinary(t), "dev", "--patients", "20")
@@ -153,7 +151,7 @@ func TestPagesShowAccesses(t *testing.T) {
 	v.sees(200, "555254239107 sandbox, A83008")
 	v.open("", "number", "9995000008", "reason", "x", "credential", player.token(t, "user:clinician")).sees(403, "Not shown to you", "!GetSummary")
 	v.open("", "number", "9995000009", "reason", "x", "credential", auditor).sees(400, "not an NHS number")
-	newVisitor(t, node.base()).open("/records/sign-in", "persona", "9995000008").sees(200, "You are a patient", "influenza", "summaries", "!555254239107")
+	newVisitor(t, node.base()).open("/records/sign-in", "persona", "9995000008").sees(200, "You are a patient", "influenza", "GP summary", "!555254239107")
 }
 
 func TestExampleRecordFillsEveryPanel(t *testing.T) {
@@ -216,24 +214,39 @@ func TestPagesOfASandbox(t *testing.T) {
 		find(t, strings.Repeat("a ", 200)).sees(400, "more than 200 characters")
 	})
 
+	t.Run("the examples work side by side", func(t *testing.T) {
+		v := newVisitor(t, node.base())
+		first := v.open("/records/example", "", "").url.Path
+		office := v.open("/records/office/example", "", "").url.Path
+		v.open("/records/example", "patient", "9995001101").sees(200, "HARTLEY")
+		v.open(first).sees(200, "OKAFOR", "Penicillin").open(office).sees(200, "PENNYCOOK")
+	})
+
 	t.Run("a document", func(t *testing.T) {
 		v := find(t, "9995000008").sees(200, "Practice LARKSPUR SURGERY (Y12345)", "Held by ASHMERE HOSPITALS NHS TRUST (RR8)")
 		link := v.all(`href="(/records/document/[^"]*)"`)[0]
-		v.open(link).sees(200, "Signs that I am becoming unwell")
+		v.open(link).sees(200, "OKAFOR, Margaret", "Back to the record", "!incomplete")
+		if !strings.Contains(v.all(`srcdoc="([^"]*)"`)[0], "Signs that I am becoming unwell") {
+			t.Errorf("the frame lacks the care plan: %s", v.html)
+		}
 		find(t, "9995000008").open(link).sees(404, "This link is no longer valid")
 	})
 
 	t.Run("a record", func(t *testing.T) {
 		v := find(t, "999 500 0008").sees(200, "OKAFOR, Margaret Adaeze (Mrs)", "Needs an interpreter: Igbo", "Ask first", "!Penicillin",
 			"Now: Ready for a pharmacy", "7B41D0-A83008-0C9E3B", "Mental health crisis plan", "Seasonal influenza vaccination 04-Nov-2025 FX127")
-		v.open("", "ground", "agreed").sees(200, "Allergies: Penicillin; Latex", "Warfarin 3 mg tablets", "High blood pressure, 2018")
+		v.open("", "ground", "agreed").sees(200, "Allergies: Penicillin (Anaphylaxis); Latex (Rash)", "Warfarin 3 mg tablets", "High blood pressure, 2018")
 		v.runCommands(8)
 		find(t, "9995000008").open("", "content", "penicillin").sees(200, "Nothing that was searched", "Not searched: summary", "!Penicillin").
 			open("", "ground", "agreed").sees(200, "Search Summary,", "!Not searched: summary").
 			open("", "content", " INFLUENZA ").sees(200, "Vaccinations, 04-Nov-2025", "Allergies: Penicillin").
 			open("", "content", "?").sees(200, "No search was made").open("", "content", strings.Repeat("x", 201)).sees(400, "too long")
 		find(t, "okafor").open(v.url.Path).sees(404, "no longer valid", "!OKAFOR")
+		record, cookies := v.url.Path, v.client.Jar.Cookies(v.url)
 		v.open("/records/sign-out", "", "").open("/records/").sees(200, "!You are")
+		cookies[0].Path = "/"
+		v.client.Jar.SetCookies(v.url, cookies)
+		v.open(record).sees(404, "no longer valid", "!OKAFOR")
 
 		find(t, "9995000016").sees(200, "Allergies: not known, there is no summary", "Prescriptions None recorded")
 		if v = find(t, "9995000040"); strings.Contains(v.html, "<script>alert") || strings.Contains(v.html, "<img") {
@@ -326,13 +339,17 @@ func TestPagesOfASandbox(t *testing.T) {
 		v.open("dead-letters").sees(200, "0 dead letters").open("", "id", "1").sees(404, "was not sent again")
 		v.open("change?verb=merge&shard=1&with=1").sees(409, "a merge takes two shards")
 		v.open("change?verb=split&shard=1").sees(200, "the new shard 3", "vertebra cluster split 1 --wait")
-		split := []string{"seen", v.all(`name="seen" value="([^"]+)"`)[0], "sure", "1"}
-		v.open("", split...).sees(200, "has accepted your change")
-		v.open("change?verb=split&shard=1", split...).sees(409) // the form sent again does not split again
+		split := append(v.decision(""), "sure", "1")
+		for range 2 { // a repeat has the first result
+			v.open("change?verb=split&shard=1", split...).sees(200, "has accepted your change: Split shard 1")
+		}
+		accepted := v.url.String()
+		v.open("change?verb=split&shard=1", split[2:]...).sees(409) // another attempt with the same dry run
 		for splitting := true; splitting; {
 			_, status := get(t, "http://"+node.admin+"/cluster/v1/status")
 			splitting = gjson.Get(status, "splits").Exists()
 		}
+		v.open(accepted).sees(200, "It is complete", "4 shards")
 		v.open("change?verb=merge&shard=3&with=2").sees(200, "the longer log", "vertebra cluster merge 3 2 --wait")
 		merge := []string{"seen", v.all(`name="seen" value="([^"]+)"`)[0], "sure", "3"}
 		v.open("", merge...).sees(200, "has accepted your change")
@@ -367,7 +384,7 @@ func TestRecordViewWithStrictAccess(t *testing.T) {
 		"Earlier versions are for operators", "Events and subscribers Not shown to you")
 	record := v.url.Path
 
-	patient := newVisitor(t, node.base()).open("/records/sign-in", "token", tokenOf("patient-access:"+number)).sees(200, "JONES", "In the last 30 days")
+	patient := newVisitor(t, node.base()).open("/records/sign-in", "token", tokenOf("patient-access:"+number)).sees(200, "JONES", "Access history", "!Only the person and auditors")
 	patient.open("/records/", "q", "9996799492").sees(403, "not shown to you", "!BENNETT")
 
 	if err := issuer.post(node.base()+"/sandbox/v1/clock", "application/json", []byte(`{"advance":"PT11M"}`), new(any)); err != nil {

@@ -1,4 +1,4 @@
-// Adds two things to pages that work without it: buttons that copy a command, and updates in place.
+// Adds to pages that work without it: buttons that copy a command, updates in place, and a sign-out for every tab.
 "use strict";
 
 // Browsers offer the clipboard only over TLS and on loopback. Elsewhere a click on the command selects it.
@@ -34,8 +34,8 @@ function morph(node, fresh) {
     node.data = fresh.data;
     return true;
   }
-  // An open call is being read or copied, and its request id and timing differ each time.
-  if (node.matches(".copy, .call[open]")) return false;
+  // An open call is being read or copied, and its request id and timing differ each time. A command's output is news.
+  if (node.matches(".copy, .call[open]:not(:has(.output))")) return false;
   for (const name of node.getAttributeNames()) {
     if (!fresh.hasAttribute(name) && !ownAttributes.includes(name)) node.removeAttribute(name);
   }
@@ -50,17 +50,58 @@ function morph(node, fresh) {
   return changed && !node.matches(".call");
 }
 
+// identity tells a link or a control from the others, wherever it is in a list. Private URLs differ in each update.
+const identity = (element) => [element.closest("section")?.id, element.nodeName, element.id, element.textContent,
+  element.closest("li, tr")?.querySelector("h3, th")?.textContent].join("\n");
+
+// keepingFocus runs an update. morph reuses elements by position, so the focused link may now lead to another item. The
+// focus then follows its own item, or is dropped if that has gone.
+function keepingFocus(update) {
+  const focused = document.activeElement, wanted = focused?.matches("main :is(a, button, summary)") && identity(focused);
+  update();
+  if (!wanted || (focused.isConnected && identity(focused) === wanted)) return;
+  const same = [...document.querySelectorAll("main :is(a, button, summary)")].find((element) => identity(element) === wanted);
+  if (same) same.focus({ preventScroll: true });
+  else focused.blur();
+}
+
+// patience limits a request of the script, and the wait for a page that is being left.
+const patience = 20000;
+
+// A reload would cancel the loading of the next page, such as the one after a sign-in that ended this page's session.
+// A download begins in the same way but leaves this page in place, so the wait is bounded.
+let left = 0;
+addEventListener("beforeunload", () => (left = Date.now()));
+
+// reload requests the page again. Unlike location.reload, it never sends a form a second time.
+function reload() {
+  if (Date.now() - left <= patience) return;
+  history.replaceState(null, "", location.pathname + location.search); // with a fragment, the browser would only scroll
+  location.replace(location.href);
+}
+
+// Each page that loads tells the other tabs, because it may follow a sign-out or another user's sign-in.
+const tabs = new BroadcastChannel("vertebra");
+tabs.postMessage("loaded");
+
+// watchSession takes the page off the screen once its session has ended. The check is no access to a record.
+function watchSession(url) {
+  const check = async () => {
+    const answer = await fetch(url, { redirect: "manual", signal: AbortSignal.timeout(patience) }).catch(() => null);
+    if (answer?.type === "opaqueredirect" || answer?.status === 404) reload();
+  };
+  tabs.onmessage = check;
+  addEventListener("focus", check);
+  addEventListener("pageshow", ({ persisted }) => persisted && check());
+  setInterval(check, 60000);
+}
+
 // keepFresh refetches the page periodically while it is visible. With data-rest it stops after that many seconds
 // without a key or pointer: each fetch of a record is an access in the audit log.
 function keepFresh(main) {
   const every = 1000 * main.dataset.every, rest = 1000 * main.dataset.rest;
   const stale = document.getElementById("stale");
-  let active = Date.now(), fetched = Date.now(), updated = clock(), busy = false, left = 0;
-  const patience = 20000;
-  // A reload would cancel the loading of the next page, such as the one after a sign-in that ended this page's session.
-  // A download begins in the same way but leaves this page in place, so the wait is bounded.
-  addEventListener("beforeunload", () => (left = Date.now()));
-  const reload = () => Date.now() - left > patience && location.reload();
+  let active = Date.now(), fetched = Date.now(), updated = clock(), busy = false;
   const warn = (why) => {
     const text = `This page was last updated at ${updated}: ${why}.`;
     if (stale.textContent === text) return;
@@ -83,7 +124,7 @@ function keepFresh(main) {
       if (answer.type === "opaqueredirect" || [403, 404].includes(answer.status)) return reload();
       if (!answer.ok) return warn("the node cannot update it now");
       const page = new DOMParser().parseFromString(await answer.text(), "text/html");
-      for (const part of ["main", ".foot"]) morph(document.querySelector(part), page.querySelector(part));
+      keepingFocus(() => ["main", ".foot"].forEach((part) => morph(document.querySelector(part), page.querySelector(part))));
       document.title = page.title;
       updated = clock();
       stale.textContent = "";
@@ -101,3 +142,4 @@ function keepFresh(main) {
 
 const live = document.querySelector("main[data-every]");
 if (live) keepFresh(live);
+if (document.body.dataset.alive) watchSession(document.body.dataset.alive);

@@ -47,7 +47,7 @@ type accessRow struct {
 }
 
 // accessKind is the grouping key of a row. Refusal is empty for successful accesses.
-type accessKind struct{ Minute, User, Caller, Reason, Refusal string }
+type accessKind struct{ Minute, User, Role, Caller, Reason, Refusal string }
 
 // audit queries the audit log by patient or by user. The query and its reason are themselves audited.
 func (c *Console) audit(w http.ResponseWriter, r *http.Request) {
@@ -103,7 +103,7 @@ func accessesIn(export []byte) (rows []accessRow, total int) {
 		for i, agent := range event.Get("agent").Array() {
 			who := web.Organisation(agent.Get("who"))
 			if i == 0 {
-				kind.User = who
+				kind.User, kind.Role = who, agent.Get("role.0.coding.0.code").Str
 			} else {
 				kind.Caller = web.Join(", ", kind.Caller, who)
 			}

@@ -25,8 +25,7 @@ type changePage struct {
 	Button string
 	// Refusal is the reason why the change is impossible. Problem is the reason why a confirmation was rejected.
 	Refusal, Problem string
-	// Seen is a hash of the dry run, which ties a confirmation to the result that was shown.
-	Seen string
+	web.Confirmation
 }
 
 // change shows the forms for a GET, the dry run for a GET with a verb, and makes the change for a POST that confirms it.
@@ -88,30 +87,48 @@ func (c *Console) change(w http.ResponseWriter, r *http.Request, s placement.Sta
 		return
 	}
 	p.Command = command(r, "vertebra cluster "+p.Verb+" "+line)
-	if p.Outlook, err = c.config.Preview(p.Intent); err != nil {
-		p.Refusal = web.Sentence(err.Error())
-		resp(http.StatusConflict)
-		return
-	}
-	seen := sha256.New()
-	fmt.Fprint(seen, p.Intent, p.Outlook.Blocked, p.Outlook.Split.New, p.Outlook.Split.Generation)
-	for _, m := range p.Outlook.Moves {
-		fmt.Fprint(seen, m.Shard, m.Remove, m.Add)
-	}
-	switch p.Seen = fmt.Sprintf("%.8x", seen.Sum(nil)); {
+	status := http.StatusOK
+	switch sent := web.ConfirmationOf(r); {
 	case r.Method != http.MethodPost:
-		resp(http.StatusOK)
 	case !strings.EqualFold(strings.TrimSpace(r.PostFormValue("sure")), p.Subject):
-		p.Problem = "Nothing was changed: type " + p.Subject + " to confirm."
-		resp(http.StatusBadRequest)
-	case r.PostFormValue("seen") != p.Seen:
-		p.Problem = "Nothing was changed: the cluster has changed since the dry run. Review the new result and confirm again."
-		resp(http.StatusConflict)
+		status, p.Problem = http.StatusBadRequest, "Nothing was changed: type "+p.Subject+" to confirm."
 	default:
-		if done := c.call(r, "/cluster/v1/"+strings.TrimPrefix(target+"/"+p.Verb, "/"), body, nil); !done.OK() {
-			c.notice(w, r, done.Status, "The cluster did not confirm the change", done.Reason())
+		result := c.changes.Once(sent.RequestID, func() attempt {
+			return c.apply(r, p, sent, "/cluster/v1/"+strings.TrimPrefix(target+"/"+p.Verb, "/"), body)
+		})
+		switch {
+		case result.Response.OK():
+			http.Redirect(w, r, Path+"?changed="+sent.RequestID, http.StatusSeeOther)
+			return
+		case result.Response.Status != 0:
+			c.notice(w, r, result.Response.Status, "The cluster did not confirm the change", result.Response.Reason())
 			return
 		}
-		http.Redirect(w, r, Path+"?changed", http.StatusSeeOther)
+		status = http.StatusConflict
+		p.Problem = "Nothing was changed: the cluster has changed since the dry run. Review the new result and confirm again."
 	}
+	if p.Outlook, err = c.config.Preview(p.Intent); err != nil {
+		status, p.Problem, p.Refusal = http.StatusConflict, "", web.Sentence(err.Error())
+	}
+	p.Confirmation = web.NewConfirmation(digest(p.Intent, p.Outlook))
+	resp(status)
+}
+
+// apply makes a change, provided that its dry run still has the result that the operator has confirmed.
+func (c *Console) apply(r *http.Request, p changePage, sent web.Confirmation, target string, body any) attempt {
+	outlook, err := c.config.Preview(p.Intent)
+	if err != nil || digest(p.Intent, outlook) != sent.Seen {
+		return attempt{}
+	}
+	return attempt{Title: p.Title, Intent: p.Intent, NewShard: outlook.Split.New, Response: c.call(web.Detached(r), target, body, nil)}
+}
+
+// digest identifies the result of a dry run.
+func digest(intent placement.Intent, outlook placement.Forecast) string {
+	sum := sha256.New()
+	fmt.Fprint(sum, intent, outlook.Blocked, outlook.Warnings, outlook.Split.New, outlook.Split.Generation)
+	for _, m := range outlook.Moves {
+		fmt.Fprint(sum, m.Shard, m.Remove, m.Add)
+	}
+	return fmt.Sprintf("%.8x", sum.Sum(nil))
 }

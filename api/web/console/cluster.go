@@ -50,8 +50,8 @@ type clusterPage struct {
 	Pressure     pressure
 	Invalid      []ruleCount
 	Command      string
-	// Changed is set just after the operator has confirmed a change.
-	Changed bool
+	// If set, Change is the change that the operator has just confirmed.
+	Change *progress
 }
 
 // Size formats the number of items in a backlog.
@@ -59,7 +59,9 @@ func (clusterPage) Size(b placement.Backlog) string { return web.Figure(float64(
 
 func (c *Console) cluster(w http.ResponseWriter, r *http.Request, s placement.Status) {
 	body := clusterPage{Status: s, Verdict: verdictOf(s), Findings: findings(r, s, ""), Map: mapOf(s), Command: command(r, "vertebra cluster status")}
-	body.Changed = r.URL.Query().Has("changed")
+	if a, _ := c.changes.Find(r.URL.Query().Get("changed")); a.Response.OK() {
+		body.Change = a.progressIn(r, s)
+	}
 	body.Rows, body.Certificates = c.nodesAndCertificates(s)
 	measured := c.gauges.read(c.config.Metrics)
 	body.Pressure, body.Invalid = pressureOf(measured), ruleCountsOf(measured)
@@ -94,7 +96,14 @@ func (c *Console) node(w http.ResponseWriter, r *http.Request, s placement.Statu
 		Verdict placement.StopVerdict
 		Shards  []placement.ShardStatus
 		Command string
-	}{rows[at], rows, findings(r, s, id), s.CanStop(id), s.ShardsOf(id), command(r, "vertebra cluster shards --node "+web.Quote(id))}
+		// Stopped counts the node's shards that have no majority now.
+		Stopped int
+	}{rows[at], rows, findings(r, s, id), s.CanStop(id), s.ShardsOf(id), command(r, "vertebra cluster shards --node "+web.Quote(id)), 0}
+	for _, one := range body.Shards {
+		if 2*one.Alive <= one.Voters() {
+			body.Stopped++
+		}
+	}
 	page := c.page(r, "Node "+id, Path, body)
 	page.Every = updateEvery
 	c.pages.Render(w, http.StatusOK, "node", page)
@@ -119,8 +128,10 @@ func verdictOf(s placement.Status) verdict {
 	switch {
 	case len(s.Shards) == 0:
 		return verdict{"down", "The cluster status is not available yet", "Start the other nodes. Do not empty a data directory."}
-	case len(s.Problems) > 0 && s.Problems[0].Severity == placement.Outage:
+	case slices.ContainsFunc(s.Problems, func(p placement.Problem) bool { return p.Severity == placement.Outage && !isHandingOver(s, p) }):
 		return outageVerdict(s)
+	case len(s.Problems) > 0 && isHandingOver(s, s.Problems[0]):
+		return verdict{"at-risk", "A shard that is being moved is electing a leader", "All its voters respond. Its writes wait for some seconds."}
 	case !s.Healthy && len(needed) > 0 && len(s.Members()) > 1:
 		return verdict{"at-risk", "Clients are served. Do not stop another node", lead}
 	case !s.Healthy:
@@ -159,6 +170,9 @@ func findings(r *http.Request, s placement.Status, node string) (all []finding) 
 			continue
 		}
 		f := finding{Problem: p}
+		if isHandingOver(s, p) {
+			f.Severity = placement.Note
+		}
 		if !slices.ContainsFunc(s.Nodes, func(n placement.NodeStatus) bool { return strings.HasPrefix(p.Text, n.ID) }) {
 			f.Text = web.Capital(p.Text)
 		}
@@ -220,6 +234,8 @@ func (c *Console) nodesAndCertificates(s placement.Status) (rows []nodeRow, cert
 			row.Word, row.Class = "stopping", "note"
 		case n.Busy.Slow:
 			row.Word, row.Class = "slow", "risk"
+		case isDrained(s, n):
+			row.Word, row.Class = "drained", "note"
 		case n.State != placement.Active:
 			row.Word, row.Class = string(n.State), "note"
 		}

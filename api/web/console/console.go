@@ -58,6 +58,9 @@ type Console struct {
 	pages  web.Templates
 	meter  meter
 	gauges gauges
+	// changes and resends make a form that is sent twice act once.
+	changes web.Outcomes[attempt]
+	resends web.Outcomes[resent]
 	// clients is the URL of the node's port for clients; nil until that is open.
 	clients atomic.Pointer[string]
 }

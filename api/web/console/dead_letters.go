@@ -37,28 +37,53 @@ func (c *Console) lateWebhooks(r *http.Request) (late []lateWebhook) {
 	return late
 }
 
-// deadLetters lists dead letters and late webhooks. A POST resends a letter.
+// resent is the result of sending dead letters again. Failure is the response for the first that was not sent, if any.
+type resent struct {
+	Count   int
+	Failure *web.Response
+}
+
+// resend sends the form's letters again, and stops at the first that fails.
+func (c *Console) resend(r *http.Request) (result resent) {
+	ids := r.PostForm["id"]
+	for _, id := range ids[:min(len(ids), maxLetters)] {
+		if resp := c.call(web.Detached(r), "/admin/v1/events/resend", map[string]string{"id": id}, nil); !resp.OK() {
+			result.Failure = &resp
+			break
+		}
+		result.Count++
+	}
+	return result
+}
+
+// deadLetters lists dead letters and late webhooks. A POST resends letters.
 func (c *Console) deadLetters(w http.ResponseWriter, r *http.Request) {
 	if r.Method == http.MethodPost {
-		if sent := c.call(r, "/admin/v1/events/resend", map[string]string{"id": r.PostFormValue("id")}, nil); !sent.OK() {
-			c.notice(w, r, sent.Status, "The dead letter was not sent again", sent.Reason())
-			return
+		id := web.ConfirmationOf(r).RequestID
+		switch result := c.resends.Once(id, func() resent { return c.resend(r) }); {
+		case result.Failure == nil:
+			http.Redirect(w, r, lettersPath+"?sent="+id, http.StatusSeeOther)
+		case result.Count == 0:
+			c.notice(w, r, result.Failure.Status, "The dead letter was not sent again", result.Failure.Reason())
+		default:
+			c.notice(w, r, result.Failure.Status, "Only "+strconv.Itoa(result.Count)+" of the dead letters were sent again", result.Failure.Reason())
 		}
-		http.Redirect(w, r, lettersPath+"?sent", http.StatusSeeOther)
 		return
 	}
 	body := struct {
-		Answer     web.Response
-		Letters    []deadLetter
-		Webhooks   []lateWebhook
-		Sent, More bool
-		Command    string
-	}{Answer: c.call(r, "/admin/v1/events/dead-letters?limit="+strconv.Itoa(maxLetters), nil, nil), Sent: r.URL.Query().Has("sent"), Command: command(r, "vertebra events dead-letters")}
+		Answer   web.Response
+		Letters  []deadLetter
+		Webhooks []lateWebhook
+		Sent     resent
+		More     bool
+		Command  string
+	}{Answer: c.call(r, "/admin/v1/events/dead-letters?limit="+strconv.Itoa(maxLetters), nil, nil), Command: command(r, "vertebra events dead-letters")}
 	for _, l := range body.Answer.Get("letters").Array() {
 		id := l.Get("id").Str
 		body.Letters = append(body.Letters, deadLetter{id, l.Get("to").Str, l.Get("kind").Str, time.UnixMicro(l.Get("since").Int()).UTC().Format(time.DateTime),
 			l.Get("reason").Str, command(r, "vertebra events resend "+web.Quote(id))})
 	}
+	body.Sent, _ = c.resends.Find(r.URL.Query().Get("sent"))
 	body.Webhooks = c.lateWebhooks(r)
 	body.More = len(body.Letters) >= maxLetters
 	c.pages.Render(w, http.StatusOK, "letters", c.page(r, "Dead letters", lettersPath, body))

@@ -2,7 +2,6 @@ package recordview
 
 import (
 	"cmp"
-	"context"
 	"embed"
 	"encoding/base64"
 	"maps"
@@ -102,9 +101,8 @@ func exampleSteps(number string) []exampleStep {
 func (v *view) example(w http.ResponseWriter, r *http.Request) {
 	chosen := slices.IndexFunc(examplePatients, func(p examplePatient) bool { return p.Number == r.PostFormValue("patient") })
 	patient := examplePatients[max(chosen, 0)]
-	// A double click cancels the first request. It must neither leave half an example nor create it twice.
-	r = r.WithContext(context.WithoutCancel(r.Context()))
-	v.making.Lock()
+	r = web.Detached(r)
+	v.making.Lock() // a double click must not create the example twice
 	defer v.making.Unlock()
 	clinician, ok := v.persona(w, r, clinicianPersona)
 	if !ok {
@@ -114,8 +112,13 @@ func (v *view) example(w http.ResponseWriter, r *http.Request) {
 	if read.Status == http.StatusNotFound && !v.createExample(w, r, patient) {
 		return
 	}
-	clinician.begin(w, r)
-	http.Redirect(w, r, clinician.seal(personPath, patient.Number+" agreed"), http.StatusSeeOther)
+	if former, ok := sessionOf(r); ok && !former.Patient { // the pages in other tabs stay valid
+		clinician.Key, clinician.OfficeToken, clinician.BackOffice = former.Key, former.OfficeToken, former.OfficeToken != ""
+	}
+	if !v.begin(w, r, &clinician) {
+		return
+	}
+	http.Redirect(w, r, clinician.seal(personPath, patient.Number+" "+exampleGround), http.StatusSeeOther)
 }
 
 // createExample runs the steps. If one fails, it responds with an error page and returns false.

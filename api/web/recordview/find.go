@@ -51,7 +51,7 @@ func (v *view) findForm(w http.ResponseWriter, r *http.Request) {
 		case info.OK():
 			http.Redirect(w, r, s.seal(personPath, info.Get("nhs_number").Str), http.StatusSeeOther)
 		case info.Status == http.StatusUnauthorized:
-			endSession(w, r, endedURL)
+			v.endSession(w, r, endedURL)
 		default:
 			v.notice(w, r, info.Status, web.Notice{Heading: "Your record cannot be opened now", Text: info.Reason(), Next: web.Link{Text: "Try again", URL: findPath}})
 		}
@@ -68,7 +68,9 @@ func (v *view) find(w http.ResponseWriter, r *http.Request) {
 		if s, signedIn = v.persona(w, r, clinicianPersona); !signedIn {
 			return
 		}
-		s.begin(w, r)
+		if !v.begin(w, r, &s) {
+			return
+		}
 	}
 	line := strings.TrimSpace(r.PostFormValue("q"))
 	switch t := parseSearchLine(line, v.Now()); {
@@ -106,7 +108,7 @@ func (v *view) found(w http.ResponseWriter, r *http.Request, s session, line str
 		tooMany := resp.Get("issue.0.details.coding.0.code").Str == "TOO_MANY_MATCHES"
 		switch {
 		case resp.Status == http.StatusUnauthorized:
-			endSession(w, r, endedURL)
+			v.endSession(w, r, endedURL)
 			return
 		case tooMany && search.bySound:
 			body.TooManyClose = true

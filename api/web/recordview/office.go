@@ -1,10 +1,12 @@
 package recordview
 
 import (
-	"context"
+	"cmp"
 	"encoding/json"
 	"net/http"
+	"strconv"
 	"strings"
+	"time"
 	"unicode"
 	"unicode/utf8"
 
@@ -31,8 +33,8 @@ const identityPath = "/identity/FHIR/R4"
 // backOfficePersona is a sandbox's user of the back office.
 const backOfficePersona = "user:backoffice"
 
-// The first patient of a sandbox's pair of duplicates, and their practice.
-const exampleDuplicate, examplePractice = "9995000148", "Y12345"
+// The NHS numbers of a sandbox's first pair of duplicates, and their practice.
+const exampleDuplicate, exampleOther, examplePractice = "9995000148", "9995000156", "Y12345"
 
 // maxReasonCharacters is the API's limit on a reason.
 const maxReasonCharacters = 200
@@ -42,11 +44,12 @@ type officeCase struct {
 	// In a merge or an unmerge, Number is the merged NHS number and Other the surviving one.
 	Number string `json:"n,omitempty"`
 	Other  string `json:"o,omitempty"`
-	// Practice selects a list of duplicates, and From is the API's cursor in any list.
+	// Practice selects a list of duplicates, or is the list that led to the case. From is the API's cursor in any list.
 	Practice string `json:"p,omitempty"`
 	From     string `json:"f,omitempty"`
 	Reason   string `json:"r,omitempty"`
-	// Operation is the name of a started operation, and ID identifies its status.
+	// Operation is the name of a started operation, At is its time, and ID identifies its status.
+	At        string `json:"t,omitempty"`
 	Operation string `json:"k,omitempty"`
 	ID        string `json:"i,omitempty"`
 }
@@ -130,29 +133,64 @@ func (v *view) officeStart(w http.ResponseWriter, r *http.Request) {
 	o.redirect(next, c)
 }
 
-// officeExample signs in as the back office and lists the sandbox's pair of duplicates, creating it if needed.
+// officeExample signs in as the back office and lists the sandbox's duplicates, creating a pair if needed.
 func (v *view) officeExample(w http.ResponseWriter, r *http.Request) {
-	r = r.WithContext(context.WithoutCancel(r.Context())) // as in example
+	r = web.Detached(r)
 	v.making.Lock()
 	defer v.making.Unlock()
-	s, ok := v.persona(w, r, backOfficePersona)
+	office, ok := v.persona(w, r, backOfficePersona)
 	if !ok {
 		return
 	}
-	s.User, s.BackOffice = "the back office", true
-	o := officeRequest{view: v, w: w, r: r, session: s}
-	if o.api().Do(readPatient(exampleDuplicate)).Status == http.StatusNotFound {
-		seed, _ := exampleFiles.ReadFile("example/duplicates.json") // embedded
-		resp := o.api().Do(web.Request{Method: http.MethodPost, Target: "/sandbox/v1/seed", Body: string(seed)})
-		if !o.require(resp, "The example could not be created") {
-			return
-		}
+	s, signedIn := sessionOf(r)
+	if !signedIn || s.Patient { // any other user's pages stay valid
+		s = office
+		s.User = "the back office"
 	}
-	o.session.begin(w, r)
-	o.redirect(duplicatesPath, officeCase{Practice: examplePractice})
+	s.OfficeToken, s.BackOffice = office.Token, true
+	o := officeRequest{view: v, w: w, r: r, session: s}
+	if o.createDuplicates() && v.begin(w, r, &o.session) {
+		o.redirect(duplicatesPath, officeCase{Practice: examplePractice})
+	}
 }
 
-func (o officeRequest) api() web.Client { return o.client(o.r, o.session) }
+// maxExamplePairs limits the pairs that createDuplicates tries.
+const maxExamplePairs = 40
+
+// createDuplicates makes sure that a sandbox has a pair about which the back office has not decided. Each further pair
+// is born a year and a day earlier. On failure it writes an error page.
+func (o officeRequest) createDuplicates() bool {
+	seed, _ := exampleFiles.ReadFile("example/duplicates.json") // embedded
+	born := time.Date(1978, time.September, 23, 0, 0, 0, 0, time.UTC)
+	first, second, candidate := exampleDuplicate, exampleOther, 9995090000
+	nextNumber := func() string {
+		for candidate++; ; candidate++ {
+			if number, ok := fhir.ParseNumber(strconv.Itoa(candidate)); ok {
+				return string(number)
+			}
+		}
+	}
+	for i := range maxExamplePairs {
+		switch pair := o.previewPair(first, second); {
+		case pair.Status == http.StatusNotFound:
+			body := strings.NewReplacer(exampleDuplicate, first, exampleOther, second,
+				born.Format(time.DateOnly), born.AddDate(-i, 0, -i).Format(time.DateOnly)).Replace(string(seed))
+			resp := o.api().Do(web.Request{Method: http.MethodPost, Target: "/sandbox/v1/seed", Body: body})
+			return o.require(resp, "The example could not be created")
+		case !pair.isDecided():
+			return true
+		}
+		first, second = nextNumber(), nextNumber()
+	}
+	return true
+}
+
+// api returns a client that acts as the back office's user.
+func (o officeRequest) api() web.Client {
+	s := o.session
+	s.Token = cmp.Or(s.OfficeToken, s.Token)
+	return o.client(o.r, s)
+}
 
 func (o officeRequest) posted() bool { return o.r.Method == http.MethodPost }
 
@@ -176,7 +214,7 @@ func (o officeRequest) require(resp web.Response, heading string) bool {
 	case resp.OK():
 		return true
 	case resp.Status == http.StatusUnauthorized:
-		endSession(o.w, o.r, endedURL)
+		o.endSession(o.w, o.r, endedURL)
 	default:
 		o.notice(o.w, o.r, max(resp.Status, http.StatusBadRequest), web.Notice{Heading: heading, Text: errorText(resp),
 			Next: web.Link{Text: "Back office", URL: officePath}, Calls: []web.Response{resp}})
@@ -189,8 +227,20 @@ func errorText(resp web.Response) string {
 	if e := resp.Get("errors.0"); e.Exists() {
 		return web.Sentence(web.Capital(web.Join(" ", e.Get("field").Str, e.Get("message").Str)))
 	}
-	return resp.Reason()
+	return inOfficeWords(resp.Reason())
 }
+
+// inOfficeWords replaces the names of the API's parameters with the words of the pages.
+var inOfficeWords = strings.NewReplacer(
+	"The NHS number in source-patient", "The number that would be merged away",
+	"The NHS number in target-patient", "The number that would be kept",
+	"The NHS number in other-patient", "The second NHS number", "The NHS number in patient", "The NHS number",
+	"the NHS number in source-patient", "the number that would be merged away",
+	"the NHS number in target-patient", "the number that would be kept",
+	"the NHS number in other-patient", "the second NHS number", "the NHS number in patient", "this NHS number",
+	"The source", "The other record", "the source", "the other record",
+	"The target", "The kept record", "the target", "the kept record",
+).Replace
 
 // typedReason returns the form's reason, and what is wrong with it, if anything.
 func (o officeRequest) typedReason() (reason, problem string) {

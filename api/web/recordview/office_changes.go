@@ -1,61 +1,73 @@
 package recordview
 
 import (
-	"cmp"
 	"net/http"
 	"path"
+	"strings"
+	"time"
 
-	"github.com/google/uuid"
 	"github.com/tidwall/gjson"
 
 	"vertebra/api/web"
 )
 
+// stateParameter ties an operation to its preview.
+const stateParameter = "preview-state"
+
 // decisionForm is the state of a form that starts an operation.
 type decisionForm struct {
-	// RequestID makes a form that is sent twice start one operation. Seen describes the records as the page shows them.
-	RequestID, Seen string
+	web.Confirmation
 	Reason, Problem string
 	// Status is that of the page with the form.
 	Status int
 	Calls  []web.Response
 }
 
-// decide returns the form for an operation, or applies the form that was sent. seen describes the records as they are
-// now, or is empty if any state will do. If done is true, the response has been written.
-func (o officeRequest) decide(seen, operation string, all ...parameter) (form decisionForm, done bool) {
-	form = decisionForm{RequestID: uuid.NewString(), Seen: seen, Status: http.StatusOK}
+// decide returns the form for an operation, or applies the form that was sent. shown is the operation's preview, or nil
+// if it has none. If done is true, the response has been written.
+func (o officeRequest) decide(shown *preview, operation string, all ...parameter) (form decisionForm, done bool) {
+	form = decisionForm{Confirmation: web.NewConfirmation(shown.state()), Status: http.StatusOK}
 	if !o.posted() {
 		return form, false
 	}
+	const changed = "Nothing was changed, because a record has changed since you saw it. Check the page again."
+	sent := web.ConfirmationOf(o.r)
 	form.Reason, form.Problem = o.typedReason()
 	switch {
 	case form.Problem != "":
 		form.Status, form.Problem = http.StatusBadRequest, "Nothing was changed. "+form.Problem
 		return form, false
-	case seen != "" && seen != o.r.PostFormValue("seen"):
-		form.Status = http.StatusConflict
-		form.Problem = "Nothing was changed, because a record has changed since you saw it. Check the page again."
+	case shown != nil && sent.Seen == "" && shown.OK():
+		form.Status, form.Problem = http.StatusConflict, changed
 		return form, false
+	case shown != nil && sent.Seen == "":
+		form.Status, form.Problem = max(shown.Status, http.StatusBadRequest), "Nothing was changed. "+shown.Problem()
+		return form, false
+	case shown != nil: // the API compares it, unless it recognises a repeat
+		all = append(all, textParameter(stateParameter, sent.Seen))
 	}
-	id := cmp.Or(o.r.PostFormValue("request"), form.RequestID)
 	req := identityRequest(operation, append(all, textParameter("reason", form.Reason))...)
-	req.Header["X-Request-ID"] = id
+	req.Header["X-Request-ID"] = sent.RequestID
+	o.r = web.Detached(o.r)
 	resp := o.api().Do(req)
 	form.Status, form.Calls = max(resp.Status, http.StatusBadRequest), []web.Response{resp}
 	switch {
 	case resp.OK():
-		o.redirect(outcomePath, officeCase{Number: o.Number, Other: o.Other, Reason: form.Reason, Operation: operation,
-			ID: path.Base(resp.Get(`parameter.#(name=="operation").valueUrl`).Str)})
+		o.redirect(outcomePath, officeCase{
+			Number: o.Number, Other: o.Other, Practice: o.Practice, Reason: form.Reason, Operation: operation,
+			At: o.Now().Format(time.RFC3339), ID: path.Base(resp.Get(`parameter.#(name=="operation").valueUrl`).Str),
+		})
 		return form, true
 	case resp.Status == http.StatusUnauthorized:
-		endSession(o.w, o.r, endedURL)
+		o.endSession(o.w, o.r, endedURL)
 		return form, true
+	case resp.Status == http.StatusPreconditionFailed:
+		form.Status, form.Problem = http.StatusConflict, changed
 	case resp.Cut || resp.Status >= http.StatusInternalServerError:
-		form.RequestID = id
+		form.Confirmation = sent
 		form.Problem = "The change may or may not have been made. It is safe to send the form again. " + resp.Reason()
 	default:
-		form.Problem = "Nothing was changed. " + resp.Reason()
+		form.Problem = "Nothing was changed. " + errorText(resp)
 	}
 	return form, false
 }
@@ -64,6 +76,8 @@ func (o officeRequest) decide(seen, operation string, all ...parameter) (form de
 type pairPage struct {
 	Comparison comparison
 	Form       decisionForm
+	// TwoPeople is set if the back office has recorded that these are different people.
+	TwoPeople bool
 	// Merges holds the preview of the merge that keeps each column.
 	Merges [2]string
 	// Undo is set if the two numbers are merged. It leads to the unmerge of one that does not survive.
@@ -72,14 +86,15 @@ type pairPage struct {
 
 // pair compares two patients, and records that they are two people.
 func (o officeRequest) pair() {
+	shown := o.previewPair(o.Number, o.Other)
 	c, ok := o.compare("First record", "Second record")
 	if !ok {
 		return
 	}
 	first, second := c.Columns[0].Number(), c.Columns[1].Number()
-	body := pairPage{Comparison: c, Merges: [2]string{
-		o.link(mergePath, officeCase{Number: second, Other: first}),
-		o.link(mergePath, officeCase{Number: first, Other: second}),
+	body := pairPage{Comparison: c, TwoPeople: len(shown.Warnings) > 0, Merges: [2]string{
+		o.link(mergePath, officeCase{Number: second, Other: first, Practice: o.Practice}),
+		o.link(mergePath, officeCase{Number: first, Other: second, Practice: o.Practice}),
 	}}
 	if c.OnePatient() {
 		merged := o.Number
@@ -88,21 +103,50 @@ func (o officeRequest) pair() {
 		}
 		body.Undo = web.Link{Text: web.Number(merged), URL: o.link(unmergePath, officeCase{Number: merged})}
 	}
+	patients := pairParameters(o.Number, o.Other)
 	o.Number, o.Other = first, second
-	form, done := o.decide(c.versions(), "not-duplicate",
-		patientParameter("patient", first), patientParameter("other-patient", second))
+	form, done := o.decide(&shown, "not-duplicate", patients...)
 	body.Form = form
 	if !done {
 		o.render(form.Status, "pair", "Compare two records", body)
 	}
 }
 
-// preview is the API's description of a change that has not been made.
+func pairParameters(number, other string) []parameter {
+	return []parameter{patientParameter("patient", number), patientParameter("other-patient", other)}
+}
+
+// previewPair previews the decision that two numbers are different people.
+func (o officeRequest) previewPair(number, other string) preview {
+	return o.preview("not-duplicate", pairParameters(number, other)...)
+}
+
+// preview is the API's description of a change that has not been made. A page requests it before it reads the records,
+// so that a change in between invalidates the form.
 type preview struct {
 	web.Response
 	Warnings []string
-	Records  []recordCount
+	// Differences names the details in which the two records of a merge differ.
+	Differences []string
+	Records     []recordCount
 }
+
+// state returns the state of the records that were previewed, or "" if p is nil or has failed.
+func (p *preview) state() string {
+	if p == nil {
+		return ""
+	}
+	return p.Get(`parameter.#(name=="` + stateParameter + `").valueString`).Str
+}
+
+// isDecided reports whether the result of previewPair shows that no decision is needed. The API warns if the two are
+// recorded as different people, and responds with 422 if they no longer lead to two valid records.
+func (p preview) isDecided() bool {
+	return len(p.Warnings) > 0 || p.Status == http.StatusUnprocessableEntity
+}
+
+// Problem explains a preview that has failed.
+func (p preview) Problem() string { return errorText(p.Response) }
 
 // recordCount is the number of records of one kind under an NHS number.
 type recordCount struct {
@@ -119,6 +163,12 @@ func (c recordCount) Capped() bool { return c.Count >= maxCounted }
 func (o officeRequest) preview(operation string, all ...parameter) preview {
 	p := preview{Response: o.api().Do(identityRequest(operation, append(all, previewParameter())...))}
 	p.Warnings = web.Texts(p.Get(`parameter.#(name=="outcome").resource.issue.#(severity=="warning")#.diagnostics`))
+	for i, warning := range p.Warnings {
+		p.Warnings[i] = inOfficeWords(warning)
+	}
+	for _, one := range parametersNamed(p.Response, "difference") {
+		p.Differences = append(p.Differences, strings.ToLower(web.Label(one.Get("valueString").Str)))
+	}
 	for _, one := range parametersNamed(p.Response, "records") {
 		p.Records = append(p.Records, recordCount{partOf(one, "patient-identifier", "valueIdentifier.value").Str,
 			partOf(one, "kind", "valueString").Str, partOf(one, "count", "valueInteger").Int()})
@@ -140,16 +190,13 @@ type changePage struct {
 
 // merge previews and confirms a merge.
 func (o officeRequest) merge() {
+	patients := []parameter{patientParameter("source-patient", o.Number), patientParameter("target-patient", o.Other)}
+	shown := o.preview("merge", patients...)
 	c, ok := o.compare("Merged away", "Kept")
 	if !ok {
 		return
 	}
-	seen := c.versions()
-	if c.OnePatient() { // the form may be a repetition, which the API recognises
-		seen = ""
-	}
-	patients := []parameter{patientParameter("source-patient", o.Number), patientParameter("target-patient", o.Other)}
-	form, done := o.decide(seen, "merge", patients...)
+	form, done := o.decide(&shown, "merge", patients...)
 	switch {
 	case done:
 		return
@@ -157,7 +204,7 @@ func (o officeRequest) merge() {
 		o.redirect(pairPath, o.officeCase)
 		return
 	}
-	body := changePage{officeCase: o.officeCase, Comparison: c, Preview: o.preview("merge", patients...), Form: form,
+	body := changePage{officeCase: o.officeCase, Comparison: c, Preview: shown, Form: form,
 		Back: o.link(pairPath, o.officeCase)}
 	body.Calls = append(form.Calls, body.Preview.Response)
 	o.render(form.Status, "merge", "Preview of a merge", body)
@@ -165,6 +212,8 @@ func (o officeRequest) merge() {
 
 // unmerge previews and confirms the end of a merge.
 func (o officeRequest) unmerge() {
+	patient := patientParameter("patient", o.Number)
+	shown := o.preview("unmerge", patient)
 	read := o.api().Do(readPatient(o.Number))
 	body := changePage{Back: officePath}
 	// A number that is merged into an invalidated one cannot be read, but can be unmerged.
@@ -177,12 +226,11 @@ func (o officeRequest) unmerge() {
 	if survivor := body.Survivor.Number(); survivor != o.Number { // otherwise the form may be a repetition
 		o.Other = survivor
 	}
-	patient := patientParameter("patient", o.Number)
-	form, done := o.decide(o.Other, "unmerge", patient)
+	form, done := o.decide(&shown, "unmerge", patient)
 	if done {
 		return
 	}
-	body.officeCase, body.Form, body.Preview = o.officeCase, form, o.preview("unmerge", patient)
+	body.officeCase, body.Form, body.Preview = o.officeCase, form, shown
 	body.Calls = append(form.Calls, read, body.Preview.Response)
 	o.render(form.Status, "unmerge", "Undo a merge", body)
 }
@@ -190,9 +238,11 @@ func (o officeRequest) unmerge() {
 // outcomePage is the body of the page "outcome".
 type outcomePage struct {
 	officeCase
-	Completed            bool
-	Record, Undo, Review string
-	Calls                []web.Response
+	Completed bool
+	// Survivor is the number to which Number leads now. It is empty if that could not be read.
+	Survivor                   string
+	Record, Undo, Review, List string
+	Calls                      []web.Response
 }
 
 // outcome shows the status of an operation, as the API reports it now.
@@ -209,6 +259,16 @@ func (o officeRequest) outcome() {
 		officeCase: o.officeCase, Completed: status.Status == http.StatusOK, Calls: []web.Response{status},
 		Record: o.session.seal(personPath, o.Number), Undo: o.link(unmergePath, officeCase{Number: o.Number}),
 		Review: o.link(reviewPath, officeCase{Number: o.Number, Reason: o.Reason}),
+	}
+	if o.Practice != "" {
+		body.List = o.link(duplicatesPath, officeCase{Practice: o.Practice})
+	}
+	if body.Completed && o.Operation != "review" {
+		read := o.api().Do(readPatient(o.Number))
+		body.Calls = append(body.Calls, read)
+		if read.OK() {
+			body.Survivor = read.Get("id").Str
+		}
 	}
 	o.render(http.StatusOK, "outcome", "Outcome of a change", body)
 }

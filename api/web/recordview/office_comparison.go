@@ -68,14 +68,6 @@ func (c comparison) Differences() (n int) {
 	return n
 }
 
-// versions identifies the state of the two records, so that a decision applies only to what the user saw.
-func (c comparison) versions() (text string) {
-	for _, p := range c.Columns {
-		text += p.Number() + "/" + p.Get("meta.versionId").String() + ";"
-	}
-	return text
-}
-
 // comparedFacts returns a patient's details, always with the same labels. The birth order distinguishes twins.
 func comparedFacts(p web.Patient) []web.Fact {
 	fact := func(label, value string) web.Fact {
@@ -98,6 +90,11 @@ func comparedFacts(p web.Patient) []web.Fact {
 // compareRows returns a row for each detail that either patient has, or may have.
 func compareRows(a, b web.Patient) (rows []comparedRow) {
 	patients, facts := [2]web.Patient{a, b}, [2][]web.Fact{comparedFacts(a), comparedFacts(b)}
+	for _, c := range web.Contrasts(patients, facts, normal) {
+		for side := range facts {
+			facts[side] = append(facts[side], web.Fact{Label: c.Label, Values: c.Values[side]})
+		}
+	}
 	for i, fact := range facts[0] {
 		row, values := comparedRow{Label: fact.Label}, [2][]string{fact.Values, facts[1][i].Values}
 		for side, p := range patients {

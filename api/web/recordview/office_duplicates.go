@@ -9,7 +9,7 @@ import (
 	"vertebra/api/web"
 )
 
-// duplicatesPerPage is the number of a practice's patients on one page. Each needs two more requests.
+// duplicatesPerPage is the number of a practice's patients on one page. Each needs at least three more requests.
 const duplicatesPerPage = "20"
 
 // duplicatesPage is the body of the page "duplicates".
@@ -18,8 +18,10 @@ type duplicatesPage struct {
 	Pairs            []candidatePair
 	// Incomplete is set if a patient's duplicates could not be read.
 	Incomplete bool
-	Next       string
-	Calls      []web.Response
+	// Unknown is set if the directory does not list the practice.
+	Unknown bool
+	Next    string
+	Calls   []web.Response
 }
 
 // candidatePair is a patient and the number of a possible duplicate.
@@ -40,6 +42,9 @@ func (o officeRequest) duplicates() {
 			return
 		}
 		body.Calls, numbers = []web.Response{list}, web.Texts(list.Get("people.#.nhsNumber"))
+		if len(numbers) == 0 {
+			body.Unknown = o.api().Do(findOrganisation(o.Practice)).Status == http.StatusNotFound
+		}
 		if next := list.Get("next").Str; next != "" {
 			body.Next = o.link(duplicatesPath, officeCase{Practice: o.Practice, From: next})
 		}
@@ -60,10 +65,14 @@ func (o officeRequest) duplicates() {
 			if slices.ContainsFunc(body.Pairs, reversed) {
 				continue
 			}
+			// The list of issues follows a decision only after some seconds.
+			if o.previewPair(pair.Number, other).isDecided() {
+				continue
+			}
 			if read.OK() {
 				pair.Patient = web.Patient{Result: gjson.ParseBytes(read.Body), Now: o.Now()}
 			}
-			pair.URL = o.link(pairPath, officeCase{Number: pair.Number, Other: other})
+			pair.URL = o.link(pairPath, officeCase{Number: pair.Number, Other: other, Practice: o.Practice})
 			body.Pairs = append(body.Pairs, pair)
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/google/uuid"
 	"github.com/tidwall/gjson"
 
 	"vertebra/api/web"
@@ -37,14 +36,14 @@ type withheldValue struct {
 
 // review lists what awaits review under an NHS number, and records decisions.
 func (o officeRequest) review() {
-	form := decisionForm{RequestID: uuid.NewString(), Status: http.StatusOK}
+	form := decisionForm{Confirmation: web.NewConfirmation(""), Status: http.StatusOK}
 	patient := patientParameter("patient", o.Number)
 	if o.posted() {
 		if items, problem := o.verdicts(); problem != "" {
 			form.Status, form.Problem = http.StatusBadRequest, "Nothing was changed. "+problem
 		} else {
 			var done bool
-			if form, done = o.decide("", "review", append(items, patient)...); done {
+			if form, done = o.decide(nil, "review", append(items, patient)...); done {
 				return
 			}
 		}

@@ -49,17 +49,18 @@ func TestComparisonMarksOnlyKnownDifferences(t *testing.T) {
 
 // An unknown outcome must keep its request ID, so that sending the form again cannot start a second operation.
 func TestDecisionAfterAnError(t *testing.T) {
+	const first = "11c46f5f-cdef-4865-94b2-0ee0edcc26da"
 	for status, want := range map[int]string{409: "Nothing was changed", 503: "may or may not", 504: "may or may not"} {
 		api := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			if id := r.Header.Get("X-Request-ID"); id != "first" {
+			if id := r.Header.Get("X-Request-ID"); id != first {
 				t.Errorf("the request ID is %q", id)
 			}
 			w.WriteHeader(status)
 		})
 		r := httptest.NewRequest(http.MethodPost, "/", nil)
-		r.PostForm = url.Values{"request": {"first"}, "reason": {"case 1"}}
-		form, done := officeRequest{view: &view{Config: Config{API: api}}, r: r}.decide("", "merge")
-		if done || !strings.Contains(form.Problem, want) || (form.RequestID == "first") != (status >= 500) {
+		r.PostForm = url.Values{"request": {first}, "reason": {"case 1"}}
+		form, done := officeRequest{view: &view{Config: Config{API: api}}, r: r}.decide(nil, "merge")
+		if done || !strings.Contains(form.Problem, want) || (form.RequestID == first) != (status >= 500) {
 			t.Errorf("%d: %+v", status, form)
 		}
 	}
@@ -78,9 +79,10 @@ func TestOperationInProgressIsNotShownAsComplete(t *testing.T) {
 
 func TestOfficeRejectsFormsFromOtherSites(t *testing.T) {
 	api := http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("the API was called") })
-	handler := Handler(Config{API: api, Access: Sandbox, Now: time.Now})
+	config := Config{API: api, Access: Sandbox, Sessions: memorySessions{}, Now: time.Now}
+	handler := Handler(config)
 	s, signIn := session{Token: "abc"}, httptest.NewRecorder()
-	s.begin(signIn, httptest.NewRequest(http.MethodGet, "/", nil))
+	(&view{Config: config}).begin(signIn, httptest.NewRequest(http.MethodGet, "/", nil), &s)
 	for _, path := range []string{pairPath, mergePath, unmergePath, reviewPath} {
 		r, w := httptest.NewRequest(http.MethodPost, s.seal(path, "{}"), nil), httptest.NewRecorder()
 		r.AddCookie(signIn.Result().Cookies()[0])

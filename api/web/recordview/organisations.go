@@ -17,6 +17,10 @@ type organisationNames struct {
 	known  map[string]string
 }
 
+func findOrganisation(code string) web.Request {
+	return web.Request{Target: "/ORD/2-0-0/organisations/" + code}
+}
+
 // of returns "NAME (CODE)" for a code that the directory lists, and any other text unchanged.
 func (n organisationNames) of(text string) string {
 	if name, ok := n.known[text]; ok {
@@ -26,7 +30,7 @@ func (n organisationNames) of(text string) string {
 		return text
 	}
 	n.known[text] = text
-	found := n.client.Do(web.Request{Target: "/ORD/2-0-0/organisations/" + text}).Get("Organisation")
+	found := n.client.Do(findOrganisation(text)).Get("Organisation")
 	if name := found.Get("Name").Str; name != "" && found.Get("Status").Str == "Inactive" {
 		n.known[text] = name + " (" + text + ", closed)"
 	} else if name != "" {

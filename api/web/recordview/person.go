@@ -86,7 +86,7 @@ func (v *view) person(w http.ResponseWriter, r *http.Request, s session, about s
 	client := v.client(r, s)
 	read := client.Do(web.Request{Target: patientsPath + "/" + asked})
 	if read.Status == http.StatusUnauthorized {
-		endSession(w, r, endedURL)
+		v.endSession(w, r, endedURL)
 		return
 	}
 	if !read.OK() {
@@ -107,12 +107,12 @@ func (v *view) person(w http.ResponseWriter, r *http.Request, s session, about s
 	p := personPage{Patient: web.Patient{Result: gjson.ParseBytes(read.Body), Now: v.Now()}, Read: []web.Response{read},
 		Own: s.Patient, Sandbox: v.Access == Sandbox, Console: v.Console}
 	p.names = organisationNames{client, map[string]string{}}
-	p.Alerts = alerts(p.Patient, asked)
+	p.Alerts = alerts(p.Patient, asked, p.Own)
 	// Skip requests that are certain to be denied, because they would appear in the audit log. For a restricted
 	// patient, also skip data in which a pharmacy or clinic could reveal the location.
 	switch subject := numberSystem + p.Number(); {
 	case p.Own:
-		p.Accesses = readAccesses(client, p.names, numberSystem+asked, v.Now())
+		p.Accesses = readAccesses(p.names, s, asked, "")
 		if !p.Restricted() {
 			p.Vaccinations = panelOf(client.Do(findVaccinations(subject)), "Immunization", readVaccination)
 			p.Referrals, p.Issues = ownReferrals(client, subject), readIssues(client.Do(findIssues(p.Number())))
@@ -138,22 +138,30 @@ func (v *view) person(w http.ResponseWriter, r *http.Request, s session, about s
 	}
 	p.Registries = readRegistries(client, p)
 	p.nameOrganisations()
-	p.linkDocuments(s)
+	p.linkDocuments(s, about)
 	p.linkResults(s, about)
 	p.Newborn = readNewbornResults(client, p.Patient)
 	p.Read, p.Timeline = append(p.Read, p.Issues.Calls...), p.timeline()
-	page := v.page(r, "A person’s record", findPath, p)
+	v.pages.Render(w, http.StatusOK, "person", v.livePage(r, "A person’s record", p))
+}
+
+// livePage returns the layout data for a part of a record that updates itself.
+func (v *view) livePage(r *http.Request, title string, body any) web.Page {
+	page := v.page(r, title, findPath, body)
 	page.Every, page.Rest = updateEvery, updateRest
-	if p.Sandbox {
+	if v.Access == Sandbox {
 		page.Every = sandboxUpdateEvery
 	}
-	v.pages.Render(w, http.StatusOK, "person", page)
+	page.Foot = "As of " + web.Date(v.Now().Format(time.RFC3339)) + ". " + page.Foot
+	return page
 }
 
 // alerts returns the warnings that a clinician needs before speaking to the patient, most serious first. A death has
-// its own strip in the banner.
-func alerts(p web.Patient, asked string) (all []string) {
-	if p.Restricted() {
+// its own strip in the banner. own is set if the reader is the patient.
+func alerts(p web.Patient, asked string, own bool) (all []string) {
+	if p.Restricted() && own {
+		all = append(all, "Your record is restricted, to keep private where you are")
+	} else if p.Restricted() {
 		all = append(all, "Restricted: say nothing about where this person is")
 	}
 	if p.Number() != asked {
@@ -217,10 +225,13 @@ func (p personPage) timeline() (all []timelineEntry) {
 		}
 	}
 	add(born, "Born", "")
-	slices.SortStableFunc(all, func(a, b timelineEntry) int {
-		first, _ := calendar.Parse(a.At)
-		second, _ := calendar.Parse(b.At)
-		return second.Start.Compare(first.Start)
-	})
+	slices.SortStableFunc(all, func(a, b timelineEntry) int { return newerFirst(a.At, b.At) })
 	return all
+}
+
+// newerFirst compares two FHIR dates or times.
+func newerFirst(a, b string) int {
+	first, _ := calendar.Parse(a)
+	second, _ := calendar.Parse(b)
+	return second.Start.Compare(first.Start)
 }

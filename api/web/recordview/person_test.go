@@ -167,7 +167,7 @@ func TestExampleIsCompletedAfterTheBrowserLeaves(t *testing.T) {
 			leave()
 		}
 	})
-	Handler(Config{API: api, Access: Sandbox, Now: func() time.Time { return today }}).
+	Handler(Config{API: api, Access: Sandbox, Sessions: memorySessions{}, Now: func() time.Time { return today }}).
 		ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, http.MethodPost, "/records/example", nil))
 	if want := len(exampleSteps("")); writes != want {
 		t.Errorf("%d of %d steps ran", writes, want)

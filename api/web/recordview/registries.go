@@ -2,6 +2,7 @@ package recordview
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/tidwall/gjson"
 
@@ -42,8 +43,7 @@ func readRegistries(client web.Client, p personPage) []registry {
 	responses := client.DoAll(web.Request{Target: implantsPath + search},
 		web.Request{Target: resultsPath + "/DiagnosticReport" + search})
 	all[0].panel = panelOf(responses[0], "DeviceUseStatement", readImplant)
-	all[1].panel = panelOf(responses[1], "DiagnosticReport", readResult)
-	all[1].Truncated = responses[1].Get(`link.#(relation=="next")`).Exists()
+	all[1].panel = readResults(responses[1])
 	if !p.Own {
 		return all
 	}
@@ -67,11 +67,21 @@ func readImplant(r gjson.Result) registryEntry {
 		Date: r.Get("timingPeriod.start").Str, Detail: detail}
 }
 
-func readResult(r gjson.Result) registryEntry {
-	return registryEntry{Name: web.Concept(r.Get("code")), Status: inWords(r.Get("status").Str), resultID: r.Get("id").Str,
-		Date: cmp.Or(r.Get("effectiveDateTime").Str, r.Get("effectivePeriod.start").Str, r.Get("issued").Str,
-			r.Get("meta.lastUpdated").Str),
-		Tests: web.Join("; ", web.Texts(r.Get("result.#.display"))...), Detail: r.Get("conclusion").Str}
+// readResults lists every report of the documents that a search found, by the date of its sample.
+func readResults(resp web.Response) panel[registryEntry] {
+	p := panel[registryEntry]{Calls: []web.Response{resp}, Truncated: resp.Get(`link.#(relation=="next")`).Exists()}
+	for _, first := range resp.Resources("DiagnosticReport") {
+		for _, r := range append([]gjson.Result{first}, first.Get("contained").Array()...) {
+			p.Items = append(p.Items, registryEntry{
+				Name: web.Concept(r.Get("code")), Status: inWords(r.Get("status").Str), resultID: first.Get("id").Str,
+				Date: cmp.Or(r.Get("effectiveDateTime").Str, r.Get("effectivePeriod.start").Str, r.Get("issued").Str,
+					first.Get("meta.lastUpdated").Str),
+				Tests: web.Join("; ", web.Texts(r.Get("result.#.display"))...), Detail: r.Get("conclusion").Str,
+			})
+		}
+	}
+	slices.SortStableFunc(p.Items, func(a, b registryEntry) int { return newerFirst(a.Date, b.Date) })
+	return p
 }
 
 func readRegistration(r gjson.Result) registryEntry {

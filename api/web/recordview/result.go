@@ -17,7 +17,7 @@ const (
 	resultsPath = "/patient-data-manager/FHIR/R4"
 )
 
-// resultPage is the body of the page "result". It does not refresh itself, because each read of a document is audited.
+// resultPage is the body of the page "result".
 type resultPage struct {
 	web.Patient
 	Document labDocument
@@ -55,7 +55,7 @@ func (v *view) result(w http.ResponseWriter, r *http.Request, s session, about s
 		response := client.Do(web.Request{Target: target})
 		page.Calls = append(page.Calls, response)
 		if response.Status == http.StatusUnauthorized {
-			endSession(w, r, endedURL)
+			v.endSession(w, r, endedURL)
 		} else if !response.OK() {
 			deny(max(response.Status, http.StatusBadRequest), response.Reason())
 		}
@@ -86,5 +86,5 @@ func (v *view) result(w http.ResponseWriter, r *http.Request, s session, about s
 			return
 		}
 	}
-	v.pages.Render(w, http.StatusOK, "result", v.page(r, "A laboratory result", findPath, page))
+	v.pages.Render(w, http.StatusOK, "result", v.livePage(r, "A laboratory result", page))
 }

@@ -2,14 +2,18 @@ package recordview
 
 import (
 	"bytes"
+	"context"
 	"crypto/aes"
 	"crypto/cipher"
 	"crypto/rand"
+	"crypto/sha256"
 	"encoding/base64"
+	"encoding/hex"
 	"encoding/json"
 	"net/http"
 	"path"
 	"strings"
+	"time"
 
 	"vertebra/api/web"
 )
@@ -18,14 +22,28 @@ const (
 	cookieName = "vertebra-session"
 	// sealedBlock is the padding unit of encrypted text, so that a URL's length reveals little.
 	sealedBlock = 32
+	// sessionTimeout limits one call of Sessions.
+	sessionTimeout = 5 * time.Second
+	// alivePath responds with 204 for as long as the session that sealed its URL lasts.
+	alivePath = "/records/alive/"
 )
 
-// session is the content of the cookie. It is not signed: the API checks the token, role and organisation in each call, and a
-// user who changes the rest misleads only their own browser.
+// Sessions stores the sessions of all nodes. It must be safe for concurrent use.
+type Sessions interface {
+	Put(ctx context.Context, id string, content []byte) error
+	// Get returns nil for a session that has ended.
+	Get(ctx context.Context, id string) ([]byte, error)
+	Delete(ctx context.Context, id string) error
+}
+
+// session is a user's sign-in. The cookie holds only its key. The cluster holds the rest, encrypted with that key, so
+// neither yields the token without the other, and a sign-out makes every copy of the cookie useless.
 type session struct {
 	Token string `json:"token"`
-	// Key encrypts the data in URLs.
-	Key [16]byte `json:"key"`
+	// If set, OfficeToken replaces Token on the back office's pages, so that one browser can be both users of a sandbox.
+	OfficeToken string `json:"officeToken,omitempty"`
+	// Key encrypts the session and the data in URLs. It is zero until the session begins.
+	Key [16]byte `json:"-"`
 	// Role is the id of the role that the user acts in, and Organisation the code of its organisation.
 	Role         string `json:"role,omitempty"`
 	Organisation string `json:"organisation,omitempty"`
@@ -37,27 +55,92 @@ type session struct {
 	BackOffice bool `json:"backOffice,omitempty"`
 }
 
+func (s session) id() string {
+	sum := sha256.Sum256(s.Key[:])
+	return hex.EncodeToString(sum[:])
+}
+
+type sessionKey struct{}
+
+// sessionOf returns the session that withSession has found.
 func sessionOf(r *http.Request) (s session, ok bool) {
-	cookie, err := r.Cookie(cookieName)
+	s, ok = r.Context().Value(sessionKey{}).(session)
+	return s, ok
+}
+
+// withSession adds the cookie's session to each request. If that cannot be read, the pages that need none still work.
+func (v *view) withSession(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch s, err := v.loadSession(r); {
+		case err != nil && strings.HasPrefix(r.URL.Path, findPath):
+			v.sessionsFailed(w, r, "Your session could not be checked")
+			return
+		case s.Token != "":
+			r = r.WithContext(context.WithValue(r.Context(), sessionKey{}, s))
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+// loadSession returns the cookie's session, or the zero value if it has none.
+func (v *view) loadSession(r *http.Request) (s session, err error) {
+	cookie, missing := r.Cookie(cookieName)
+	if missing != nil {
+		return session{}, nil
+	}
+	key, malformed := base64.RawURLEncoding.DecodeString(cookie.Value)
+	if malformed != nil || len(key) != len(s.Key) {
+		return session{}, nil
+	}
+	copy(s.Key[:], key)
+	ctx, cancel := context.WithTimeout(r.Context(), sessionTimeout)
+	defer cancel()
+	sealed, err := v.Sessions.Get(ctx, s.id())
 	if err != nil {
-		return session{}, false
+		return session{}, err
 	}
-	text, err := base64.RawURLEncoding.DecodeString(cookie.Value)
-	if err != nil || json.Unmarshal(text, &s) != nil || s.Token == "" {
-		return session{}, false
+	text, ended := s.cipher().Open(nil, nil, sealed, []byte(cookieName))
+	if ended != nil {
+		return session{}, nil
 	}
-	return s, true
+	err = json.Unmarshal(text, &s)
+	return s, err
 }
 
-// begin generates the session's key and sets a cookie that lasts until the browser closes.
-func (s *session) begin(w http.ResponseWriter, r *http.Request) {
-	_, _ = rand.Read(s.Key[:]) // never fails
-	text, _ := json.Marshal(s) // strings and numbers
-	setCookie(w, r, base64.RawURLEncoding.EncodeToString(text), 0)
+func (v *view) sessionsFailed(w http.ResponseWriter, r *http.Request, heading string) {
+	v.notice(w, r, http.StatusServiceUnavailable, web.Notice{Heading: heading,
+		Text: "The cluster is not responding just now. Try again in a moment."})
 }
 
-// endSession deletes the cookie, which invalidates the session's URLs, and redirects to next.
-func endSession(w http.ResponseWriter, r *http.Request, next string) {
+// begin stores a session, and sets a cookie that lasts until the browser closes. A session without a key gets a new one,
+// and ends the browser's former session. On failure begin writes an error page.
+func (v *view) begin(w http.ResponseWriter, r *http.Request, s *session) bool {
+	ctx, cancel := context.WithTimeout(r.Context(), sessionTimeout)
+	defer cancel()
+	if s.Key == [len(s.Key)]byte{} {
+		_, _ = rand.Read(s.Key[:]) // never fails
+	}
+	text, _ := json.Marshal(s) // strings and booleans
+	err := v.Sessions.Put(ctx, s.id(), s.cipher().Seal(nil, nil, text, []byte(cookieName)))
+	if former, ok := sessionOf(r); err == nil && ok && former.Key != s.Key {
+		err = v.Sessions.Delete(ctx, former.id())
+	}
+	if err != nil {
+		v.sessionsFailed(w, r, "You could not be signed in")
+		return false
+	}
+	setCookie(w, r, base64.RawURLEncoding.EncodeToString(s.Key[:]), 0)
+	return true
+}
+
+// endSession ends the session on every node, which invalidates its URLs, and redirects to next.
+func (v *view) endSession(w http.ResponseWriter, r *http.Request, next string) {
+	ctx, cancel := context.WithTimeout(web.Detached(r).Context(), sessionTimeout)
+	defer cancel()
+	if s, ok := sessionOf(r); ok && v.Sessions.Delete(ctx, s.id()) != nil {
+		v.sessionsFailed(w, r, "You are still signed in")
+		return
+	}
 	setCookie(w, r, "", -1)
 	http.Redirect(w, r, next, http.StatusSeeOther)
 }

@@ -79,7 +79,9 @@ func (v *view) signIn(w http.ResponseWriter, r *http.Request) {
 		caller, _ := access.PersonaCaller(clinicianPersona)
 		s.Organisation = caller.Organisation
 	}
-	s.begin(w, r)
+	if !v.begin(w, r, &s) {
+		return
+	}
 	if chosen < 0 && len(roles) > 1 {
 		v.askToSignIn(w, r, http.StatusOK, signInForm{Roles: roles})
 		return

@@ -17,9 +17,13 @@ const summariesPath = "/summary-care-record/FHIR/R4"
 
 // grounds maps each basis for opening a summary that needs permission to the reason recorded in the audit log.
 var grounds = map[string]string{
-	"agreed":    "record view: the person agreed to the summary being viewed",
-	"emergency": "record view: emergency, the person could not be asked",
+	"agreed":      "record view: the person agreed to the summary being viewed",
+	"emergency":   "record view: emergency, the person could not be asked",
+	exampleGround: "record view: a synthetic example patient of a sandbox",
 }
+
+// exampleGround opens the summary of a sandbox's example, who cannot be asked. No form offers it.
+const exampleGround = "example"
 
 // summary holds a person's summary records, newest first. There can be several after a merge.
 type summary struct {
@@ -58,7 +62,7 @@ func (v *view) openSummary(w http.ResponseWriter, r *http.Request, s session, ab
 	}
 	about, words, _ := strings.Cut(about, "\n")
 	number, _, _ := strings.Cut(about, " ")
-	if ground := r.PostFormValue("ground"); grounds[ground] != "" {
+	if ground := r.PostFormValue("ground"); grounds[ground] != "" && ground != exampleGround {
 		number += " " + ground
 	}
 	http.Redirect(w, r, s.seal(personPath, number+"\n"+words), http.StatusSeeOther)

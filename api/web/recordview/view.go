@@ -47,8 +47,9 @@ const (
 // Config configures the pages.
 type Config struct {
 	// API serves the pages' own requests, and every request that is not for a page.
-	API    http.Handler
-	Access Access
+	API      http.Handler
+	Access   Access
+	Sessions Sessions
 	// Node and DataCentre identify this node.
 	Node, DataCentre string
 	// Console is the URL of the admin port. It is set only in a sandbox.
@@ -82,20 +83,26 @@ func Handler(c Config) http.Handler {
 	if c.Access != Gateway {
 		mux.HandleFunc("GET "+signInPath, func(w http.ResponseWriter, r *http.Request) { v.askToSignIn(w, r, http.StatusOK, signInForm{}) })
 		mux.HandleFunc("POST "+signInPath, v.signIn)
-		mux.HandleFunc("POST "+signOutPath, func(w http.ResponseWriter, r *http.Request) { endSession(w, r, "/") })
+		mux.HandleFunc("POST "+signOutPath, func(w http.ResponseWriter, r *http.Request) { v.endSession(w, r, "/") })
 		mux.HandleFunc("GET "+findPath+"{$}", v.findForm)
 		mux.HandleFunc("POST "+findPath+"{$}", v.find)
 		mux.HandleFunc("GET "+foundPath+"{sealed}", v.sealed(v.found))
 		mux.HandleFunc("GET "+personPath+"{sealed}", v.sealed(v.personOrDownload))
 		mux.HandleFunc("GET "+resultPath+"{sealed}", v.sealed(v.result))
+		mux.HandleFunc("GET "+accessesPath+"{sealed}", v.sealed(v.earlierAccesses))
 		mux.HandleFunc("GET "+documentPath+"{sealed}", v.sealed(v.document))
 		mux.HandleFunc("POST "+personPath+"{sealed}", v.sealed(v.openSummary))
+		mux.HandleFunc("GET "+alivePath+"{sealed}", v.sealed(func(w http.ResponseWriter, _ *http.Request, _ session, _ string) {
+			w.WriteHeader(http.StatusNoContent)
+		}))
 		v.mountOffice(mux)
 	}
 	mux.HandleFunc("GET "+findPath, func(w http.ResponseWriter, r *http.Request) {
 		v.notice(w, r, http.StatusNotFound, web.Notice{Heading: "There is no such page", Text: "The start page lists what this node has.", Next: web.Link{Text: "Start", URL: "/"}})
 	})
-	pages := web.Secure(mux)
+	outer := http.NewServeMux() // the assets need no session
+	outer.Handle("/", v.withSession(mux))
+	pages := web.Secure(outer)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch path := r.URL.Path; {
 		case path == "/" && (r.Method == http.MethodGet || r.Method == http.MethodHead),
@@ -130,6 +137,9 @@ func (v *view) page(r *http.Request, title, current string, body any) web.Page {
 	}
 	if signedIn {
 		p.User, p.SignOut = s.User, signOutPath
+	}
+	if signedIn && strings.HasPrefix(r.URL.Path, findPath) && r.URL.Path != signInPath {
+		p.Alive = s.seal(alivePath, "")
 	}
 	return p
 }

@@ -1,6 +1,7 @@
 package recordview
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net/http"
@@ -9,6 +10,21 @@ import (
 	"testing"
 	"time"
 )
+
+// memorySessions implements Sessions for a test that sends one request at a time.
+type memorySessions map[string][]byte
+
+func (m memorySessions) Get(_ context.Context, id string) ([]byte, error) { return m[id], nil }
+
+func (m memorySessions) Put(_ context.Context, id string, content []byte) error {
+	m[id] = content
+	return nil
+}
+
+func (m memorySessions) Delete(_ context.Context, id string) error {
+	delete(m, id)
+	return nil
+}
 
 // scripted serves the pages over a fake API with one patient and a user with two roles. others maps path suffixes to
 // forced statuses. It returns a function that sends a request with the latest cookie, and the role that the API last
@@ -34,7 +50,7 @@ func scripted(others map[string]int) (ask func(method, target, form string) *htt
 			fmt.Fprint(w, `{"resourceType":"Bundle","total":0}`)
 		}
 	})
-	handler := Handler(Config{API: api, Access: Strict, Ready: func() error { return errors.New("it is starting") }, Now: func() time.Time { return today }})
+	handler := Handler(Config{API: api, Access: Strict, Sessions: memorySessions{}, Ready: func() error { return errors.New("it is starting") }, Now: func() time.Time { return today }})
 	var cookies []*http.Cookie
 	return func(method, target, form string) *httptest.ResponseRecorder {
 		r, w := httptest.NewRequest(method, "https://node.example"+target, strings.NewReader(form)), httptest.NewRecorder()

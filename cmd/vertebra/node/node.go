@@ -225,7 +225,7 @@ func (p *ports) open(s Settings, with Deps) error {
 	if s.Sandbox {
 		services = sandboxHandler(p.node, over, edge.Rule, tokens, random, s, p.providerURL, services)
 	}
-	return p.listen(s, with, edge, s.recordView(api.Pages(services, with.Ready, p.node.Now), p.operator, with, p.node.Now))
+	return p.listen(s, with, edge, s.recordView(api.Pages(services, with.Ready, p.node.Now), p.operator, with, over))
 }
 
 // now returns the cluster time, or the zero time until the services are open. No request is counted before then.

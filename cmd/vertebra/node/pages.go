@@ -5,10 +5,11 @@ import (
 	"encoding/json"
 	"net"
 	"net/http"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"vertebra/api/server/backend"
+	"vertebra/api/server/tokens"
 	"vertebra/api/web"
 	"vertebra/api/web/console"
 	"vertebra/api/web/recordview"
@@ -18,10 +19,11 @@ import (
 )
 
 // recordView puts the start page, the record view and the manual in front of a node's HTTP API.
-func (s Settings) recordView(api, operator http.Handler, with Deps, now func() time.Time) http.Handler {
+func (s Settings) recordView(api, operator http.Handler, with Deps, over backend.Cluster) http.Handler {
 	c := recordview.Config{
 		API: api, Manual: docs.Manual, Access: recordview.Access(s.Access),
-		Node: s.NodeID, DataCentre: s.DataCentre, Ready: with.Ready, Now: now,
+		Node: s.NodeID, DataCentre: s.DataCentre, Ready: with.Ready, Now: over.Now,
+		Sessions: tokens.BrowserSessions{Cluster: over},
 	}
 	if s.Sandbox { // a production node does not reveal its admin address to clients
 		c.Console = "http://" + with.admin

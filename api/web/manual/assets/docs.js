@@ -14,6 +14,10 @@ const groups = {
 
 // chosen maps a value of the examples to the one that the server chose in its place, by service.
 const chosen = new Map();
+// versions maps the path of a resource to the last ETag that a response gave for it.
+const versions = new Map();
+// refills has a function for each form that brings it up to date with these two.
+const refills = [];
 let sandbox = false;
 
 function make(tag, attributes = {}, ...children) {
@@ -48,23 +52,35 @@ async function authorization(operation, persona, mailbox) {
   return answer.ok ? 'Bearer ' + (await answer.json()).access_token : '';
 }
 
-// send makes the request of a form, and shows the answer and the same request for curl.
+const formType = 'application/x-www-form-urlencoded';
+
+// pathOf returns an operation's path with the values of its fields.
+const pathOf = (path, fields) => fields.filter(({ parameter }) => parameter.in === 'path')
+  .reduce((text, { parameter, input }) => text.replace(`{${parameter.name}}`, () => encodeURIComponent(input.value.trim())), path);
+
+// substitute replaces the examples' values in a text with those that the server chose, also within a longer value.
+function substitute(given, text) {
+  const samples = [...given.keys()].sort((a, b) => b.length - a.length).map(sample => sample.replace(/[^\w\s-]/g, '\\$&'));
+  return samples.length ? text.replace(new RegExp(samples.join('|'), 'g'), sample => given.get(sample)) : text;
+}
+
+// send makes the request of a form, shows the answer and the same request for curl, and returns the status.
 async function send({ path, method, operation, fields, body, type, step, given, output }) {
   const query = new URLSearchParams(), headers = {};
-  let mailbox = '';
-  for (const { parameter, input } of fields) {
+  let mailbox = '', isExample = true;
+  path = pathOf(path, fields);
+  for (const { parameter, input, example } of fields) {
     const value = input.value.trim();
     if (parameter.name === 'mailbox_id') mailbox = value;
-    if (parameter.in === 'path') path = path.replace(`{${parameter.name}}`, () => encodeURIComponent(value));
+    if (parameter.in === 'path') isExample &&= value === example;
     else if (parameter.in === 'header' && value) headers[parameter.name] = value;
     else if (value) (parameter.schema.type === 'array' ? value.split(/\s*;\s*/) : [value]).forEach(v => query.append(parameter.name, v));
-    if (parameter.name === 'X-Request-ID') input.value = uuid(); // the next request is no retry of this one
   }
   const credentials = await authorization(operation, step?.persona, mailbox);
   if (credentials) headers.Authorization = credentials;
   let sent = body?.value;
   if (body) headers['Content-Type'] = type;
-  if (type === 'application/x-www-form-urlencoded') sent = String(new URLSearchParams(JSON.parse(sent)));
+  if (type === formType) sent = sent.trim();
   const url = location.origin + path + (query.size ? '?' + query : '');
   const answer = await fetch(url, { method: method.toUpperCase(), headers, body: sent, cache: 'no-store' });
   let text = await answer.text(), json;
@@ -72,8 +88,10 @@ async function send({ path, method, operation, fields, body, type, step, given, 
 
   for (const [sample, place] of Object.entries(answer.ok && step?.gives || {})) {
     const value = place.startsWith('header:') ? answer.headers.get(place.slice(7)) : place.split('.').reduce((at, name) => at?.[name], json);
-    if (value) given.set(sample, place === 'header:Location' ? value.split('/').pop() : value);
+    if (place === 'header:ETag' && !isExample) continue; // it is the version of another resource
+    if (value) given.set(sample, place.endsWith('Location') ? value.split('/').pop() : value);
   }
+  if (answer.ok && answer.headers.has('ETag')) versions.set(path, answer.headers.get('ETag'));
   const curl = [`curl -i -X ${method.toUpperCase()} ${quote(url)}`, ...Object.entries(headers).map(([name, value]) => '-H ' + quote(`${name}: ${value}`))];
   if (body) curl.push('--data-binary ' + quote(sent));
   const lines = [...answer.headers].filter(([name]) => !/^(access-control-|date$|content-length$)/.test(name)).map(([name, value]) => `${name}: ${value}`);
@@ -81,9 +99,10 @@ async function send({ path, method, operation, fields, body, type, step, given, 
     make('p', { class: answer.ok ? 'good' : 'bad', role: 'status' }, `${answer.status} ${answer.statusText}`),
     make('pre', { tabindex: 0 }, lines.join('\n') + '\n\n' + text),
     make('details', {}, make('summary', {}, 'This request for curl'), make('pre', { tabindex: 0 }, curl.join(' \\\n  '))));
+  return answer.status;
 }
 
-// form returns the form of an operation, and a function that fills it in with the chosen example.
+// form returns the form of an operation, filled in with the chosen example.
 function form(api, path, method, operation) {
   const steps = operation['x-sandbox'] || [], given = chosen.get(operation.tags[0]);
   const element = make('form'), further = make('details', {}, make('summary', {}, 'Further parameters')), output = make('div');
@@ -101,26 +120,56 @@ function form(api, path, method, operation) {
   const type = Object.keys(operation.requestBody?.content || {})[0];
   const body = type && make('textarea', { rows: 12, spellcheck: false });
   if (body) element.append(make('label', {}, 'Body ', make('small', {}, type), body));
-  element.append(make('button', {}, 'Send'), output);
+  const button = make('button', {}, 'Send');
+  element.append(button, output);
 
-  const current = text => given.get(text) ?? text;
-  const fill = () => {
-    const name = steps[choice.selectedIndex]?.example;
-    for (const { parameter, input } of fields) {
-      input.value = parameter.name === 'X-Request-ID' ? uuid() : current([parameter.examples?.[name]?.value ?? ''].flat().join('; '));
+  const field = name => fields.find(({ parameter }) => parameter.name.toLowerCase() === name)?.input;
+  const requestID = field('x-request-id'), ifMatch = field('if-match');
+  // The ID changes only with the request, or once that has its outcome. Sending it again is otherwise a retry.
+  const newAttempt = () => { if (requestID) requestID.value = uuid(); };
+  let edited = false, ownVersion = false, unsettled = false;
+  const refill = () => {
+    if (unsettled) return;
+    if (!edited) {
+      const name = steps[choice.selectedIndex]?.example;
+      for (const one of fields.filter(({ input }) => input !== requestID)) {
+        one.input.value = one.example = substitute(given, [one.parameter.examples?.[name]?.value ?? ''].flat().join('; '));
+      }
+      const value = api.components.examples[name]?.value ?? {};
+      const text = typeof value === 'string' ? value : JSON.stringify(value, (_, v) => typeof v === 'string' ? substitute(given, v) : v, 2);
+      if (body) body.value = type === formType && typeof value !== 'string' ? String(new URLSearchParams(JSON.parse(text))) : text;
     }
-    const value = api.components.examples[name]?.value ?? {};
-    if (body) body.value = typeof value === 'string' ? value : JSON.stringify(value, (_, v) => typeof v === 'string' ? current(v) : v, 2);
+    if (ifMatch && !ownVersion) ifMatch.value = versions.get(pathOf(path, fields)) ?? ifMatch.value;
   };
-  choice.onchange = fill;
-  element.onsubmit = event => {
+  element.oninput = ({ target }) => {
+    edited = target !== choice;
+    ownVersion = edited && (ownVersion || target === ifMatch);
+    unsettled = false;
+    if (target !== requestID) newAttempt();
+    refill();
+  };
+  // The second click of a double click may come after the response.
+  button.onclick = event => { if (event.detail > 1) event.preventDefault(); };
+  element.onsubmit = async event => {
     event.preventDefault();
+    if (button.ariaDisabled) return;
+    button.ariaDisabled = 'true'; // unlike the attribute disabled, this keeps the focus
     output.replaceChildren(make('p', { class: 'quiet' }, 'Sending…'));
-    send({ path, method, operation, fields, body, type, step: steps[choice.selectedIndex], given, output })
-      .catch(error => output.replaceChildren(make('p', { class: 'bad', role: 'alert' }, `No answer: ${error.message}`)));
+    unsettled = true;
+    try {
+      unsettled = await send({ path, method, operation, fields, body, type, step: steps[choice.selectedIndex], given, output }) >= 500;
+    } catch (error) {
+      const advice = requestID ? 'Send repeats this request with the same ID.' : 'The request may have taken effect.';
+      output.replaceChildren(make('p', { class: 'bad', role: 'alert' }, `No answer: ${error.message}. ${advice}`));
+    }
+    if (!unsettled) newAttempt();
+    refills.forEach(one => one());
+    button.ariaDisabled = null;
   };
-  element.oninput = event => { if (event.target !== choice) element.dataset.edited = 'yes'; };
-  return { element, fill };
+  newAttempt();
+  refill();
+  refills.push(refill);
+  return element;
 }
 
 const title = tag => tag['x-displayName'] || tag.name;
@@ -148,14 +197,11 @@ function operationRows(api, tag) {
     const also = own.filter(o => o.path !== path && o.operation.operationId.slice(0, -1) === operation.operationId).map(o => o.path);
     const row = make('details', { class: 'operation', id: operation.operationId },
       make('summary', {}, make('b', { class: method }, method.toUpperCase()), make('span', {}, operation.summary), make('code', {}, path)));
-    let made;
     row.ontoggle = () => {
-      if (!row.open) return;
-      if (!made) {
-        row.append((made = form(api, path, method, operation)).element);
-        if (also.length) made.element.prepend(make('p', { class: 'quiet' }, 'Also at ' + also.join(' and ')));
-      }
-      if (!made.element.dataset.edited) made.fill();
+      if (!row.open || row.querySelector('form')) return;
+      const made = form(api, path, method, operation);
+      if (also.length) made.prepend(make('p', { class: 'quiet' }, 'Also at ' + also.join(' and ')));
+      row.append(made);
     };
     rows.push({ row, words: [title(tag), method, path, ...also, operation.summary, operation.description, operation.operationId].join(' ').toLowerCase() });
   }
@@ -209,4 +255,8 @@ function show(api) {
 fetch('/openapi3.json').then(answer => answer.json()).then(show).catch(error => {
   document.getElementById('count').textContent = `The description could not be read: ${error.message}`;
 });
-fetch('/sandbox/v1/patients?n=1').then(answer => { document.getElementById('sandbox').hidden = !(sandbox = answer.ok); });
+// A sandbox with strict access has examples, but gives no tokens.
+fetch('/sandbox/v1/token', { method: 'POST', body: JSON.stringify({ persona: 'user:clinician' }) }).then(answer => {
+  sandbox = answer.ok;
+  document.getElementById(sandbox ? 'sandbox' : 'strict').hidden = false;
+});
