@@ -82,7 +82,11 @@ func TestCollectionWaitsOnlyWhileTheLogReachesAMember(t *testing.T) {
 			t.Helper()
 			status, err := a.nodes[0].Status(t.Context())
 			NoError(t, err)
-			if strings.Contains(status.Text(), "garbage collection has waited 1m0s for n3") != want {
+			// The control group's collection may wait too.
+			isWait := func(p placement.Problem) bool {
+				return slices.Contains(p.Shards, 1) && strings.Contains(p.Text, "garbage collection has waited")
+			}
+			if slices.ContainsFunc(status.Problems, isWait) != want {
 				t.Errorf("collection should wait: %v\n%s", want, status.Text())
 			}
 		}
