@@ -367,9 +367,9 @@ func TestACorrectionSeesTheResultsThatOvertakeIt(t *testing.T) {
 func TestEveryReportOfADocumentIsListed(t *testing.T) {
 	f := newFixture(t)
 	f.send(labA, withReport(`"conclusion":"Normal"`,
-		`{"fullUrl":"s","resource":{"resourceType":"Specimen","collection":{"collectedDateTime":"2019-01-02"}}}`,
+		`{"fullUrl":"taken","resource":{"resourceType":"Specimen","collection":{"collectedDateTime":"2019-01-02"}}}`,
 		`{"resource":{"resourceType":"DiagnosticReport","status":"final","conclusion":"Critical",
-			"specimen":[{"reference":"s"}],"code":{"coding":[{"system":"s","code":"second"}]}}}`))
+			"specimen":[{"reference":"taken"}],"code":{"coding":[{"system":"s","code":"second"}]}}}`))
 	for _, format := range []string{"current", "0.9"} {
 		const want = `[["Critical","2019-01-02"]]`
 		if got := f.listed("contained.0.[conclusion,effectiveDateTime]"); got != want {
