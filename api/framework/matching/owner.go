@@ -3,15 +3,11 @@ package matching
 import (
 	"context"
 	"strings"
-	"time"
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 )
-
-// ownerAge is the age of the data that may confirm an NHS number's owner. Other outcomes come from current data.
-const ownerAge = 5 * time.Second
 
 const (
 	otherPersonText = "The Patient has neither the birth date nor a first name of the person whose NHS number it has"
@@ -36,17 +32,13 @@ func (c OwnerCheck) Check(ctx context.Context, n fhir.Number, patient *fhir.Valu
 		return "", nil
 	}
 	m := Matcher{Store: c.Env.Store, Index: c.Index}
-	owner, _, err := m.read(ctx, m.Store.Within(ownerAge), n, nil)
+	look := m.Store.Within(0)
+	owner, _, err := m.read(ctx, look, n, nil)
 	if err != nil {
 		return "", err
 	}
 	if owner.Demographics.Birth == d.Birth { // as for nearly every record
 		return "", nil
-	}
-
-	look := m.Store.Within(0)
-	if owner, _, err = m.read(ctx, look, n, nil); err != nil {
-		return "", err
 	}
 	if owner.Number == "" || owner.Security == people.VeryRestricted {
 		return "", nil
