@@ -155,6 +155,9 @@ func (w *disclosureRig) deliver() string {
 			if err != nil {
 				w.Fatal(err)
 			}
+			if strings.HasPrefix(n.Mailbox, "organisation:") {
+				continue // it is for the patient's own practice, which has no mailbox here
+			}
 			body := n.Body
 			if n.Packed {
 				if body, err = events.Unpack(body); err != nil {

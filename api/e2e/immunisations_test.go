@@ -47,7 +47,7 @@ func dose(t testing.TB, number, value string, edits ...string) string {
 func (w *disclosureRig) immunization(value string) string {
 	return dose(w, w.number, value, "contained.0.address", `[{"line":["1 Secret Street"],"postalCode":"LS1 6AE"}]`, "patient.display", `"of Hidden Town"`,
 		"location.display", `"Hidden Town Surgery"`, "performer.0.actor.identifier.value", `"Y12345"`, "performer.1", `{"actor":{"display":"Hidden Town Surgery"}}`,
-		"reasonCode", `[{"text":`+strconv.Quote(story)+`}]`)
+		"reasonCode", `[{"text":`+strconv.Quote(story)+`}]`, "contained.0.birthDate", `"1984-03-02"`)
 }
 
 func (w *disclosureRig) vaccinate(value string) (id string) {

@@ -367,7 +367,7 @@ func TestRoutesAreDescribed(t *testing.T) {
 			// token for signals and referrals. An operation name also matches an {id} path segment.
 			reached := strings.Contains(body, "X-Request-ID") || strings.Contains(body, "NHSD-Correlation-Id") || strings.Contains(body, "Invalid Access Token") ||
 				strings.Contains(body, "The request has no access token") || code == 200 && strings.Contains(path, "/.well-known/")
-			named := method == "GET" && strings.Contains(path, "$") || strings.Contains(path, "/_")
+			named := method == "GET" && strings.Contains(path, "$") || strings.Contains(path, "/_") || strings.HasSuffix(path, "/$inventory")
 			if reached != described && (described || !named) {
 				t.Errorf("%s %s: described %v, response %s", method, path, described, body)
 			}

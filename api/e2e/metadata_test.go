@@ -40,7 +40,7 @@ func TestEveryFHIRServiceHasAValidCapabilityStatement(t *testing.T) {
 	want := map[string]string{
 		"/personal-demographics/FHIR/R4":    "Patient create read vread patch search-type $match $process-birth-details; Coverage create search-type",
 		"/summary-care-record/FHIR/R4":      "DocumentReference search-type; Bundle create search-type; AuditEvent create; system $setPermission",
-		"/record-locator/producer/FHIR/R4":  "DocumentReference create read update delete search-type",
+		"/record-locator/producer/FHIR/R4":  "DocumentReference create read update delete search-type $inventory",
 		"/record-locator/consumer/FHIR/R4":  "DocumentReference read search-type",
 		"/national-data-opt-out/STU3":       "Consent create read vread update history-instance search-type",
 		"/nems/STU3":                        "Subscription create read delete",

@@ -126,7 +126,7 @@ func (r *rig) loadOne(t *testing.T, number, into string) {
 		json = mergedPerson(number, into)
 	}
 	resp, err := vertebrav1.NewLocatorClient(r.dial(t)).Write(t.Context(), &vertebrav1.WriteRequest{
-		Write: &vertebrav1.WriteRequest_PutPerson{PutPerson: &vertebrav1.PutPerson{Json: json}}})
+		Write: &vertebrav1.WriteRequest_PutPerson{PutPerson: &vertebrav1.PutPerson{Json: json, Force: true}}})
 	if err != nil {
 		t.Fatal(resp, err)
 	}
