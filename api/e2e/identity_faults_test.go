@@ -54,10 +54,12 @@ func TestInterruptedIdentityOperationsCompleteOnce(t *testing.T) {
 			s.expect(s.office("merge", mergeArgs(a, b)), 200)
 			implant(s, b)
 			return numberArg("patient", a) + "," + detailsArg("survivor-details", `"gender":"unknown"`), func(gjson.Result) {
-				s.expect(s.readPatient(a), 200, "id", a, "meta.versionId", "3")
+				s.expect(s.readPatient(a), 200, "id", a, "meta.versionId", "103")
 				s.expect(s.office("review-list", numberArg("patient", a)), 200, `parameter.#.part.1.valueString|#(%"*implant*")#|#`, "1")
 				once(s, "identity-notice", a)
-				once(s, fact.RecordChange, b)
+				if n := s.countEvents(fact.RecordChange, b); n != 2 { // the correction and the separation
+					s.t.Errorf("the survivor has %d changes", n)
+				}
 			}
 		},
 		"restrict": func(s *spine, a, _ string) (string, func(gjson.Result)) {

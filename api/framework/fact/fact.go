@@ -47,6 +47,9 @@ const (
 	Signal  = "published-signal"
 )
 
+// ListedSignal relays a fact's signals to another of the patient's NHS numbers, for the lists that have that number.
+const ListedSignal = "listed-signal"
+
 // TestSignal is a heartbeat sent every 15 minutes. It concerns no patient.
 const TestSignal = "mns-test-signal"
 
@@ -67,8 +70,23 @@ type Fact struct {
 	// Related starts with the NHS number of the other party, if any: the mother for a birth, or the surviving number
 	// for a merge. It then lists the merged numbers through which the fact has been relayed, to prevent loops.
 	Related string
-	// Detail is the payload of a birth notification, or of a published message or signal.
+	// Detail is the payload of a birth notification, or of a published message or signal, or the cause of an alert.
 	Detail []byte
+}
+
+// The Detail of an alert: a fact that says that a read under its number now hides more, or leads to another person. It is
+// signalled even if the patient is restricted, and never becomes an event message. Version is 0 under a merged number.
+const (
+	// AlertRestriction means that the restriction which a read shows has changed.
+	AlertRestriction = "restriction"
+	// AlertIdentity means that the number has become invalid, or that two patients have been separated.
+	AlertIdentity = "identity"
+)
+
+// IsAlert reports whether f is an alert.
+func (f Fact) IsAlert() bool {
+	isOfPatient := f.Kind == RecordChange || f.Kind == NumberChange || f.Kind == FlagsChange
+	return isOfPatient && len(f.Detail) > 0
 }
 
 // Event encodes f for inclusion in a mutation.

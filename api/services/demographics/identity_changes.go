@@ -50,10 +50,11 @@ func (BackOffice) Merge(source, target fhir.Number, now time.Time, update func(r
 	return s.LoadMerged(func() error { return update(s.Subject(), commit) }, update)
 }
 
-// Unmerge makes a merged number a patient again, with at least the given confidentiality. details may be nil.
-func (BackOffice) Unmerge(tx *txn.Tx, details *fhir.Value, security people.Security, now time.Time) error {
+// Unmerge makes a merged number a patient again, with at least the given confidentiality. details may be nil. read is
+// the survivor's version, which clients may have read under the number.
+func (BackOffice) Unmerge(tx *txn.Tx, details *fhir.Value, security people.Security, read uint64, now time.Time) error {
 	return restate(tx, now, func(patient *fhir.Value, p *Person) {
-		p.Status = people.Status{}
+		p.Status, p.Version = people.Status{}, max(p.Version, read+separationMargin+1)
 		own := people.Security(securityOf(patient)[0])
 		relabelled(own, own.Stricter(security))(patient, nil)
 		applyDetails(patient, details, now)
@@ -74,6 +75,33 @@ func (BackOffice) SetSecurity(tx *txn.Tx, security people.Security, now time.Tim
 	return restate(tx, now, func(patient *fhir.Value, _ *Person) {
 		relabelled(people.Security(securityOf(patient)[0]), security)(patient, nil)
 	})
+}
+
+// Relabel is like SetSecurity for a merged number, whose own confidentiality no read shows. It emits no event.
+func (BackOffice) Relabel(tx *txn.Tx, security people.Security) error {
+	rec, _, err := tx.Get(people.Key(fhir.Number(tx.Subject())))
+	if err != nil {
+		return err
+	}
+	was, err := people.AccessStatusOf(rec)
+	if err != nil {
+		return err
+	}
+	_, err = rewrite(tx, rec, tx.NextVersion(rec.Key, rec.Version), relabelled(was.Security, security))
+	return err
+}
+
+// Advance gives the Patient a new version that is higher than above, and returns it. It emits no event.
+func (BackOffice) Advance(tx *txn.Tx, above uint64) (uint64, error) {
+	rec, _, err := tx.Get(people.Key(fhir.Number(tx.Subject())))
+	if err != nil {
+		return 0, err
+	}
+	version := max(tx.NextVersion(rec.Key, rec.Version), above+1)
+	if _, err := rewrite(tx, rec, version, func(*fhir.Value, *Register) {}); err != nil {
+		return 0, err
+	}
+	return version, noteRaise(tx, rec, version)
 }
 
 // Invalidate withdraws the NHS number, and ends the patient's registration.

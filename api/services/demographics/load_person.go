@@ -69,7 +69,7 @@ func (s Seed) replace(tx *txn.Tx, old record.Record) (fhir.Response, error) {
 		return fhir.Response{Status: 200, Version: p.Version, Body: s.body(p.Version)}, s.remember(tx, p, 0)
 	}
 
-	p.Version = tx.NextVersion(old.Key, old.Version)
+	p.Version = max(tx.NextVersion(old.Key, old.Version), s.lastRead(old)+1)
 	p.Body = s.body(p.Version)
 	writes, err := PersonWrites(p)
 	if err != nil {

@@ -174,6 +174,9 @@ func Merge(tx *txn.Tx, s Seed) (fhir.Response, error) {
 	if s, err = s.withStatuses(tx, old); err != nil {
 		return fhir.Response{}, err
 	}
+	if err := s.checkSeparation(old); err != nil {
+		return fhir.Response{}, err
+	}
 	death, err := s.bequeathedDeath()
 	if err != nil {
 		return fhir.Response{}, err
@@ -187,7 +190,7 @@ func Merge(tx *txn.Tx, s Seed) (fhir.Response, error) {
 	if err != nil {
 		return fhir.Response{}, err
 	}
-	way := UnrecordedMergeError{since: note.Version, read: old.Version, security: s.security, death: death, into: s.status.MergedInto}
+	way := UnrecordedMergeError{since: note.Version, read: s.lastRead(old), security: s.security, death: death, into: s.status.MergedInto}
 	if s.noted == nil || *s.noted != way {
 		return fhir.Response{}, &way
 	}

@@ -17,11 +17,6 @@ import (
 // separated number again afterwards.
 const separationMargin = 100
 
-// separatedVersion returns the next version of the merged Patient old, whose survivor had the version read.
-func separatedVersion(old record.Record, read uint64) uint64 {
-	return max(old.Version, read+separationMargin) + 1
-}
-
 // separationError means that a load moves a number away from its survivor, whose version must be read first.
 type separationError struct {
 	// from is the number that the seed's is merged into, and version that of the merged Patient.
@@ -72,10 +67,11 @@ func (s Seed) isSeparating(old record.Record) bool {
 	return s.separation != nil && s.separation.version == old.Version
 }
 
-// nextVersion returns the version with which the seed replaces the stored Patient old.
-func (s Seed) nextVersion(old record.Record) uint64 {
+// lastRead returns the highest version that clients may have read under the number of the stored Patient old, as far as
+// the seed needs to know.
+func (s Seed) lastRead(old record.Record) uint64 {
 	if s.isSeparating(old) {
-		return separatedVersion(old, s.separation.read)
+		return max(old.Version, s.separation.read+separationMargin)
 	}
-	return old.Version + 1
+	return old.Version
 }

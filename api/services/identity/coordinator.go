@@ -45,6 +45,8 @@ type followUp struct {
 	MergedAt     int64       `json:"mergedAt,omitempty"`
 	// If set, Nominations lists the changes of nomination that may not have reached all records, oldest first.
 	Nominations []people.NominationChange `json:"nominations,omitempty"`
+	// If set, Alert describes a change that subscribers may need to learn of under other numbers.
+	Alert *readChange `json:"alert,omitempty"`
 }
 
 var followUps = txn.Table[followUp]{ID: record.IdentityOperations}
@@ -110,6 +112,9 @@ func (s *server) onPatient(tx *txn.Tx, change *people.Change, now time.Time) (er
 		if err := rejectErased(tx, n); err != nil {
 			return err
 		}
+	}
+	if err := alertSubscribers(tx, change, now); err != nil {
+		return err
 	}
 	moved := was.Status != is.Status
 	death := is.Death()
@@ -235,6 +240,8 @@ func (s *server) follow(ctx context.Context, store service.Store, key record.Key
 	switch {
 	case err != nil || written == 0:
 		return err
+	case f.Alert != nil:
+		return s.spreadAlerts(ctx, store, key, *f.Alert)
 	case len(f.Nominations) > 0:
 		return s.afterNominations(ctx, store, n, f.Nominations)
 	case f.UnmergedFrom == "":

@@ -58,12 +58,22 @@ func newWorld(t interface{ Fatal(...any) }) *world {
 	kind := service.RecordType{Table: orders, Auxiliary: []record.Table{orderParts}, Description: "orders", Life: life}
 	w.server = newServer(Config{Records: service.Catalogue{}.With(nil, kind)},
 		&service.Env{Store: w, Now: func() time.Time { return w.now }, Supports: func(int) bool { return true }})
+	w.Patients = unchangedPatients{}
 	return w
 }
 
 func (w *world) View(_ context.Context, _ record.Subject, fn func(record.Reader) error) error {
 	return fn(w.shard)
 }
+
+func (w *world) UpdateOnce(ctx context.Context, subject record.Subject, _ record.RequestID, fn txn.Func) (*record.Outcome, error) {
+	return nil, w.Update(ctx, subject, fn)
+}
+
+// unchangedPatients leaves the versions of Patients as they are.
+type unchangedPatients struct{ Patients }
+
+func (unchangedPatients) Advance(_ *txn.Tx, above uint64) (uint64, error) { return above + 1, nil }
 
 func (w *world) Update(_ context.Context, subject record.Subject, fn txn.Func) error {
 	w.now = w.now.Add(time.Second)

@@ -168,6 +168,10 @@ func (s *server) separate(ctx context.Context, n fhir.Number, security people.Se
 	if err := s.freeAbandonedLock(ctx, subject); err != nil {
 		return err
 	}
+	survivor, err := readUnder(ctx, s.env.Store, h.Into)
+	if err != nil {
+		return err
+	}
 	ctx, err = s.env.Server.AuditWrite(ctx, "UnmergeAgain "+e.ID, operator(), []record.Subject{subject})
 	if err != nil {
 		return err
@@ -178,6 +182,6 @@ func (s *server) separate(ctx context.Context, n fhir.Number, security people.Se
 			return err
 		}
 		people.Decision{Kind: people.DecidedUnmerge, Other: h.Into}.Put(tx)
-		return s.Patients.Unmerge(tx, nil, security, now)
+		return s.Patients.Unmerge(tx, nil, security, survivor.version, now)
 	})
 }

@@ -239,6 +239,7 @@ func (p *planner) involvePracticesSinceMerge(ctx context.Context) error {
 // unmergeSteps keeps a restriction with both patients, because nothing says which of them it was meant for.
 func (p procedure) unmergeSteps() []step {
 	op := p.op
+	var survivor reading
 	separate := func(tx *txn.Tx, now time.Time) error {
 		if err := requireAsPlanned(tx, op.Into); err != nil {
 			return err
@@ -248,13 +249,19 @@ func (p procedure) unmergeSteps() []step {
 			p.noteNotDuplicate(tx, op.Other)
 		}
 		notice{Code: noticeUnmerge, Practices: op.Practices, Other: op.Other}.emit(tx)
-		return p.Patients.Unmerge(tx, decodeOptional(op.Details), op.Security, now)
+		return p.Patients.Unmerge(tx, decodeOptional(op.Details), op.Security, survivor.version, now)
 	}
 	correct := func(tx *txn.Tx, now time.Time) error {
 		p.noteNotDuplicate(tx, op.Number)
 		return p.Patients.Correct(tx, decodeOptional(op.OtherDetails), true, now)
 	}
-	steps := []step{p.once(stepCommit, separate, op.Number)}
+	commit := func(ctx context.Context) (err error) {
+		if survivor, err = readUnder(ctx, p.store, op.Into); err != nil {
+			return err
+		}
+		return p.once(stepCommit, separate, op.Number).run(ctx)
+	}
+	steps := []step{{stepCommit, commit}}
 	if op.Other != "" {
 		steps = append(steps, p.once("correct", correct, op.Other))
 	}

@@ -42,8 +42,13 @@ type Patients interface {
 	CheckDetails(sent *fhir.Value, now time.Time) (*fhir.Value, error)
 	// Merge runs its transactions through update. The only one that writes under source is the merge itself.
 	Merge(source, target fhir.Number, now time.Time, update func(record.Subject, txn.Func) error) error
-	// Unmerge makes a merged number a patient again, with at least the given confidentiality.
-	Unmerge(tx *txn.Tx, details *fhir.Value, security people.Security, now time.Time) error
+	// Unmerge makes a merged number a patient again, with at least the given confidentiality. Its versions continue
+	// above read, the version of the survivor.
+	Unmerge(tx *txn.Tx, details *fhir.Value, security people.Security, read uint64, now time.Time) error
+	// Advance writes a new version that is higher than above, without an event, and returns it.
+	Advance(tx *txn.Tx, above uint64) (uint64, error)
+	// Relabel sets the confidentiality of a merged number, without an event.
+	Relabel(tx *txn.Tx, security people.Security) error
 	// Correct applies details. If wrong is set, the replaced values are not kept as history.
 	Correct(tx *txn.Tx, details *fhir.Value, wrong bool, now time.Time) error
 	SetSecurity(tx *txn.Tx, security people.Security, now time.Time) error

@@ -9,6 +9,7 @@ import (
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/rest"
 	"vertebra/api/framework/txn"
+	"vertebra/cluster/versions"
 )
 
 // restrict plans Patient/$restrict, which applies to the patient whichever of their numbers the request names.
@@ -41,7 +42,10 @@ func (p procedure) restrictSteps() []step {
 		if err != nil || h.Into == "" || h.Security == op.Security {
 			return err
 		}
-		return p.Patients.SetSecurity(tx, op.Security, now)
+		if !p.env.Supports(versions.Release10) { // an older leader would drop the commit's alerts
+			return p.Patients.SetSecurity(tx, op.Security, now)
+		}
+		return p.Patients.Relabel(tx, op.Security)
 	}
 	return []step{p.once(stepCommit, set, op.Number), p.once("spread", spread, op.numbers()...)}
 }
