@@ -3,11 +3,15 @@ package client
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"iter"
 	"net/http"
 )
 
-const subscriptionsPath = "/multicast-notification-service/subscriptions"
+const (
+	subscriptionsPath = "/multicast-notification-service/subscriptions"
+	listsPath         = "/multicast-notification-service/lists/"
+)
 
 // Subscribe creates a Subscription to signals, which arrive in the Mailbox that it names. The response's ID is the new
 // subscription's.
@@ -23,4 +27,31 @@ func (c *Client) Subscriptions(ctx context.Context, opts ...Option) iter.Seq2[js
 // Unsubscribe deletes a Subscription to signals.
 func (c *Client) Unsubscribe(ctx context.Context, id string, opts ...Option) (*Response, error) {
 	return c.doItem(ctx, id, Request{Method: http.MethodDelete, Path: subscriptionsPath, Idempotent: true}, opts)
+}
+
+// AddToList adds a patient to one of the application's lists, and creates the list if it is new. The condition
+// list='NAME' in a Subscription's criteria matches the patients on it.
+func (c *Client) AddToList(ctx context.Context, list, nhsNumber string, opts ...Option) (*Response, error) {
+	return c.doMembership(ctx, http.MethodPut, list, nhsNumber, opts)
+}
+
+// RemoveFromList removes a patient from a list, under all of their NHS numbers.
+func (c *Client) RemoveFromList(ctx context.Context, list, nhsNumber string, opts ...Option) (*Response, error) {
+	return c.doMembership(ctx, http.MethodDelete, list, nhsNumber, opts)
+}
+
+// IsOnList reports whether a list has any of a patient's NHS numbers.
+func (c *Client) IsOnList(ctx context.Context, list, nhsNumber string, opts ...Option) (bool, error) {
+	_, err := c.doMembership(ctx, http.MethodGet, list, nhsNumber, opts)
+	if errors.Is(err, ErrNotFound) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+func (c *Client) doMembership(ctx context.Context, method, list, nhsNumber string, opts []Option) (*Response, error) {
+	if err := checkID(list); err != nil {
+		return nil, err
+	}
+	return c.doItem(ctx, nhsNumber, Request{Method: method, Path: listsPath + list, NHSNumber: nhsNumber, Idempotent: true}, opts)
 }

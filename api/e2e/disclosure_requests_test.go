@@ -290,6 +290,12 @@ func requests() map[string]func(*disclosureRig) disclosureRequest {
 		"EventSignals/UnsubscribeSignals": with(signalID, func(*disclosureRig) disclosureRequest {
 			return disclosureRequest{method: "DELETE", path: mns + "/subscriptions/ID!"}
 		}),
+		"EventSignals/AddToList": sending("PUT", mns+"/lists/ward/NUMBER", saying("")),
+		"EventSignals/CheckList": with(func(w *disclosureRig) string {
+			w.ask("", "application", "HTTP", sending("PUT", mns+"/lists/ward/NUMBER", saying(""))(w))
+			return "ward"
+		}, getRequest(mns+"/lists/ID!/NUMBER")),
+		"EventSignals/RemoveFromList": sending("DELETE", mns+"/lists/other/NUMBER", saying("")),
 		"EventSignals/PublishSignal": sending("POST", mns+"/events", func(*disclosureRig) string {
 			return `{"specversion":"1.0","id":"` + uuid.NewString() + `","source":"https://fhir.nhs.uk/Id/nhsSpineASID/477121000324","type":"gpreg-x-1","time":"2026-06-01T13:00:00Z","subject":"NUMBER"}`
 		}, "Content-Type", "application/cloudevents+json"),

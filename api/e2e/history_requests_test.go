@@ -24,6 +24,7 @@ var withoutHistory = map[string]string{
 	"SubscribeSignals":      "subscriptions to signals are in the control group",
 	"ListSignals":           "likewise", "ReadSignals": "likewise", "ReplaceSignals": "likewise",
 	"UnsubscribeSignals": "likewise", "ListEventTypes": "likewise",
+	"AddToList": "a membership has no history", "CheckList": "likewise", "RemoveFromList": "likewise",
 }
 
 // historyRequest is a request whose answer does not depend on the past that historyRig.newPatient stores.

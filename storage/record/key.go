@@ -310,9 +310,12 @@ const (
 	Retention Table = 157
 	// Revocations holds the revoked certificates of prescribers, and their CAs. It is in the control group.
 	Revocations Table = 158
+	// PatientLists holds a patient's memberships of the lists of applications, with the list in Rest. In the control group
+	// it holds the names of each application's lists.
+	PatientLists Table = 159
 	// LastTable is the highest table owned by a service. A node serves remote reads only for tables up to its own
 	// release's LastTable, so a higher table would appear empty during a rolling upgrade.
-	LastTable = Revocations
+	LastTable = PatientLists
 
 	// OutboxCursors holds the position of the last event that a shard's outbox has delivered. Subject is internal to
 	// the shard; Rest is empty. This table and the next five belong to package cluster.

@@ -30,6 +30,8 @@ type Pointer struct {
 	Type             string
 	URL, ContentType string
 	Format           fhir.Coding
+	// IsCopy means that the pointer is made for a new identity, so that it must not be signalled.
+	IsCopy bool
 }
 
 // DocumentQuery selects the current pointers to one document.

@@ -93,7 +93,7 @@ func withoutContent(n events.Notice, why string) events.Notice {
 func noticeMessage(n events.Notice) (service.Message, error) {
 	terms, err := json.Marshal(events.Notice{
 		OrderingGroup: n.OrderingGroup, Form: n.Form, Redact: n.Redact, Parts: n.Parts, Letter: n.Letter,
-		RecheckPatients: n.RecheckPatients, Subscribers: n.Subscribers, Recipient: n.Recipient,
+		RecheckPatients: n.RecheckPatients, Subscribers: n.Subscribers, Recipient: n.Recipient, Grant: n.Grant,
 		Authority: n.Authority, Organisation: n.Organisation, FirstMailbox: n.FirstMailbox,
 	})
 	return service.Message{

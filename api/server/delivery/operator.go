@@ -14,6 +14,7 @@ import (
 	"vertebra/api/server/backend"
 	"vertebra/api/services/events"
 	"vertebra/cluster"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -46,7 +47,9 @@ type Request struct {
 	// Criteria and URL of a webhook.
 	Criteria string `json:"criteria,omitempty"`
 	URL      string `json:"url,omitempty"`
-	// If set, Replace is the webhook that gets a new secret, and Criteria and URL unless they are empty.
+	// Application owns the list in a webhook's criteria. Signals about pointers need its grant for the organisation ODS.
+	Application string `json:"application,omitempty"`
+	// If set, Replace is the webhook that gets a new secret, and the other settings that are not empty.
 	Replace string `json:"replace,omitempty"`
 }
 
@@ -97,7 +100,7 @@ type Webhook struct {
 //	POST /admin/v1/events/stage {"event", "stage"}
 //	POST /admin/v1/events/area {"postcode" or "practice", "authority", "ccg", "country"}, or {"sectors"}
 //	POST /admin/v1/events/system {"asid", "ods"}, or {"council", "mailbox"}
-//	POST /admin/v1/events/webhook {"criteria", "url", "replace"}, or {"id"} to end one
+//	POST /admin/v1/events/webhook {"criteria", "url", "application", "ods", "replace"}, or {"id"} to end one
 //	POST /admin/v1/events/resume {}
 //	POST /admin/v1/events/person {"nhsNumber"}
 //	GET  /admin/v1/events/webhooks?behind=
@@ -292,8 +295,12 @@ func (d *Deliverer) setWebhook(ctx context.Context, r Request) (a Response, err 
 		return a, badOperation("the URL of a webhook must begin with http:// or https://, and have no user name")
 	}
 	if !keeps(r.Criteria) {
-		if _, err := events.ParseFilter(r.Criteria); err != nil {
+		filter, err := events.ParseFilter(r.Criteria)
+		if err != nil {
 			return a, badOperation(err.Error())
+		}
+		if filter.NeedsUpgrade() && !d.Cluster.Supports(versions.Release10) {
+			return a, badOperation("lists and signals about pointers are unavailable until every node is upgraded")
 		}
 		a.Note = events.SignalWarning(r.Criteria)
 	}
@@ -309,7 +316,9 @@ func (d *Deliverer) setWebhook(ctx context.Context, r Request) (a Response, err 
 	key, a.Secret = events.NewSecret()
 	now := d.Cluster.Now()
 	_, err = d.persistControl(ctx, events.RegistrySubject, func(tx *txn.Tx) error {
-		return store(tx, a.ID, r.Criteria, r.URL, key, now)
+		return store(tx, a.ID, events.HookSettings{
+			Criteria: r.Criteria, URL: r.URL, Secret: key, Application: r.Application, Organisation: r.ODS,
+		}, now)
 	})
 	if err != nil {
 		return a, toOperatorError(err)
@@ -346,6 +355,9 @@ func (d *Deliverer) endWebhook(ctx context.Context, id string) (Response, error)
 func toOperatorError(err error) error {
 	var refusal *events.SignalError
 	if errors.As(err, &refusal) {
+		if refusal.Status == 403 {
+			return badOperation(refusal.Detail)
+		}
 		return badOperation(strings.TrimPrefix(refusal.Reason(), "Please provide a valid criteria: "))
 	}
 	return err

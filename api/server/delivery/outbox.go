@@ -215,8 +215,8 @@ func (o *Outbox) complete(n *events.Notice, e cluster.Event) {
 			n.Recipient = to.Organisation
 		}
 	}
-	if revoked, _ := isRevoked(*n, o.systems.revocation); revoked {
-		n.NeedsRecheck = true // so that the outbox withholds it
+	if revoked, _ := isRevoked(*n, o.systems.revocation); revoked || n.Grant != nil {
+		n.NeedsRecheck = true // so that the outbox can withhold it
 	}
 	if n.Queue != "" && !e.Replayed {
 		o.Withheld.count(noEndpoint)

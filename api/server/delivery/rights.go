@@ -24,6 +24,7 @@ const (
 	patientErased     reason = "patient-erased"
 	subscriberRemoved reason = "subscriber-removed"
 	webhookEnded      reason = "webhook-ended"
+	typeNotGranted    reason = "type-not-granted" // of a pointer
 	// noEndpoint means that an organisation has no mailbox for an optional notice, or that the endpoint is an SQS queue.
 	noEndpoint reason = "no-endpoint"
 )
@@ -40,6 +41,13 @@ func checkRight(n events.Notice, revocation, get getFunc) (reason, error) {
 	}
 	if revoked {
 		return subscriberRemoved, nil
+	}
+	granted, err := isGranted(n, get)
+	if err != nil {
+		return "", err
+	}
+	if !granted {
+		return typeNotGranted, nil
 	}
 	hidden, err := n.ShouldWithhold(get)
 	if err != nil {
@@ -58,6 +66,18 @@ func checkRight(n events.Notice, revocation, get getFunc) (reason, error) {
 		return patientRestricted, nil
 	}
 	return "", nil
+}
+
+// isGranted reports whether a notification needs no grant of a pointer type, or still has it.
+func isGranted(n events.Notice, get getFunc) (bool, error) {
+	if n.Grant == nil {
+		return true, nil
+	}
+	rec, err := get(n.Grant.Key())
+	if err != nil {
+		return false, err
+	}
+	return n.Grant.IsGivenBy(rec)
 }
 
 // isRevoked reports whether a notification has subscribers, and none of them has the right to it any more.
@@ -121,7 +141,7 @@ func newWithheldCounter() WithheldCounter {
 		Name: "vertebra_api_deliveries_withheld_total",
 		Help: "Notifications that were deliberately not handed over. A repeated attempt counts again.",
 	}, []string{"reason"})
-	for _, why := range [...]reason{patientRestricted, patientErased, subscriberRemoved, webhookEnded, noEndpoint} {
+	for _, why := range [...]reason{patientRestricted, patientErased, subscriberRemoved, typeNotGranted, webhookEnded, noEndpoint} {
 		byReason.WithLabelValues(string(why))
 	}
 	return WithheldCounter{byReason}

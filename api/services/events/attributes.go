@@ -36,6 +36,7 @@ var signalAttributes = map[string][]string{
 	"imms-vaccination-record-change-1": {
 		"generalpractitioner", "sourceorganisation", "sourceapplication", "subjectage", "immunisationtype", "action",
 	},
+	PointerSignal:              {"action", "pointertype", "custodian"},
 	"gpreg-change-gp-req-1":    {"generalpractitioner"},
 	"vrs-proxy-role-created-1": {"patient_ods_code", "proxy_ods_code"},
 	"vrs-proxy-role-changed-1": {"patient_ods_code", "proxy_ods_code"},
@@ -46,7 +47,7 @@ var signalAttributes = map[string][]string{
 }
 
 // envelopeAttributes lists the fields of a signal that a filter can also match.
-var envelopeAttributes = []string{"id", "source", "subject", "type"}
+var envelopeAttributes = []string{"id", "source", "subject", "type", listAttribute}
 
 // attribute returns an attribute of a signal about a change to a Patient. It computes each at most once, because
 // thousands of filters may ask for it.
@@ -105,6 +106,7 @@ func (f Filter) unmatchable() (attributes []string) {
 		earlier, repeated := required[key]
 		required[key] = t.Value
 		impossible := known && key != name && (!slices.Contains(has, name) || !isPossible(name, t.Value))
+		impossible = impossible || t.Attribute == listAttribute && !IsListName(t.Value)
 		if (impossible || repeated && earlier != t.Value) && !slices.Contains(attributes, t.Attribute) {
 			attributes = append(attributes, t.Attribute)
 		}

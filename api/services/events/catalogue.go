@@ -111,7 +111,8 @@ func signalNames() []string {
 		"pds-change-of-gp-2", "pds-death-notification-2", "pds-record-change-2", "nhs-number-change-2", "patientflags-change-1", "data-quality-change-1",
 		"imms-vaccination-record-change-1", "gpreg-change-gp-req-1", "nhshco-hc-complete-1",
 		"vrs-proxy-role-created-1", "vrs-proxy-role-changed-1", "vrs-proxy-role-deleted-1",
-		"pathology-laboratory-reporting-test-result-stored-1", "pdm-resource-change-1", "mns-test-signal-1", "mns-test-signal-2")
+		"pathology-laboratory-reporting-test-result-stored-1", "pdm-resource-change-1", PointerSignal,
+		"mns-test-signal-1", "mns-test-signal-2")
 }
 
 // signalTypes returns the signals that a kind of fact generates.
@@ -119,7 +120,7 @@ func signalTypes(kind string) []string {
 	switch kind {
 	case "pds-change-of-gp", "pds-death-notification", "pds-record-change", "nhs-number-change":
 		return []string{kind + "-2"}
-	case "patientflags-change", "data-quality-change":
+	case "patientflags-change", "data-quality-change", "nrl-pointer-change":
 		return []string{kind + "-1"}
 	case "mns-test-signal":
 		return []string{"mns-test-signal-1", "mns-test-signal-2"}

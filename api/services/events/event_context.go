@@ -2,9 +2,11 @@ package events
 
 import (
 	"fmt"
+	"strconv"
 	"time"
 
 	"vertebra/api/framework/fact"
+	"vertebra/api/framework/people"
 	"vertebra/storage/record"
 )
 
@@ -94,7 +96,7 @@ func (o *eventContext) before() person {
 func IsFact(kind string) bool {
 	switch kind {
 	case fact.Birth, fact.BirthToMother, fact.AddressChange, fact.GPChange, fact.Death, fact.RecordChange, fact.NumberChange, fact.FlagsChange,
-		fact.QualityChange, fact.Message, fact.Signal, fact.TestSignal:
+		fact.QualityChange, fact.Message, fact.Signal, fact.TestSignal, fact.PointerChange, fact.ListedSignal:
 		return true
 	}
 	return false
@@ -116,10 +118,12 @@ func (o *eventContext) describe() bool {
 		e, err := parseStoredSignal(o.fact.Detail)
 		o.signals = []CloudEvent{e}
 		return err == nil
+	case fact.PointerChange:
+		return o.describePointer()
 	case fact.Birth, fact.BirthToMother:
 		return o.describeBirth()
 	}
-	if _, ok := messageType(o.fact.Kind + "-1"); ok && !o.anyPatient(person.restricted) {
+	if _, ok := messageType(o.fact.Kind + "-1"); ok && !o.anyPatient(person.restricted) && !o.fact.IsAlert() {
 		o.family = o.fact.Kind
 	}
 	for _, name := range signalTypes(o.fact.Kind) {
@@ -130,12 +134,15 @@ func (o *eventContext) describe() bool {
 			if o.fact.Kind == fact.QualityChange {
 				e.DataRef = o.links + "/data-quality/v1/Patient/" + e.Subject
 			}
-			e.VersionID = fmt.Sprintf(`W/"%d"`, o.fact.Version)
+			if o.fact.Version != 0 && !o.isInvalidation() || o.fact.Kind == fact.QualityChange {
+				e.VersionID = fmt.Sprintf(`W/"%d"`, o.fact.Version)
+			}
 			switch {
-			case !o.anyPatient(person.restricted):
+			case !o.namesOnlyNumber():
 				e.attribute = o.attribute
 			case o.fact.Kind == fact.RecordChange: // a match on any other attribute would reveal it
-				e.Filtering = map[string]string{"nhsnumber": e.Subject, "changed_security": "true"}
+				changed := string(o.fact.Detail) != fact.AlertIdentity
+				e.Filtering = map[string]string{"nhsnumber": e.Subject, "changed_security": strconv.FormatBool(changed)}
 			}
 		}
 		o.signals = append(o.signals, e)
@@ -147,18 +154,33 @@ func (o *eventContext) describe() bool {
 const patientPath = "/personal-demographics/FHIR/R4/Patient/"
 
 // suppressed reports whether the event must be suppressed, because a patient was restricted or invalidated at the time, or
-// is now. A change of the restriction itself is still signalled, with only the NHS number, so that subscribers know
-// to hide their copies.
+// is now. An invalidation, an alert and a change of the restriction itself are still signalled, with only the NHS number,
+// so that subscribers know to hide their copies.
 func (o *eventContext) suppressed() bool {
+	if o.isInvalidation() {
+		return false
+	}
 	if o.anyPatient(person.invalidated) {
 		return true
 	}
-	if !o.anyPatient(person.restricted) || o.fact.Kind == fact.FlagsChange {
+	if !o.anyPatient(person.restricted) || o.fact.Kind == fact.FlagsChange || o.fact.IsAlert() {
 		return false
 	}
 	before := o.replaced()
 	changedSecurity := before.known() && before.standing.Security != o.people.after.standing.Security
 	return o.fact.Kind != fact.RecordChange || !changedSecurity
+}
+
+// isInvalidation reports whether the event says that its number has become invalid, itself or with its survivor.
+func (o *eventContext) isInvalidation() bool {
+	return o.fact.Kind == fact.NumberChange && (o.fact.IsAlert() || o.people.after.invalidated())
+}
+
+// namesOnlyNumber reports whether the event's signals, if it is not suppressed, must say nothing else about the patient.
+// A merged number does not know whether its survivor is restricted.
+func (o *eventContext) namesOnlyNumber() bool {
+	isMerged := o.people.now.standing.Status.State == people.Superseded
+	return o.anyPatient(person.restricted) || o.isInvalidation() || o.fact.IsAlert() && (isMerged || o.fact.Version == 0)
 }
 
 // anyPatient reports whether the predicate holds for the patient, then or now, or for the mother.

@@ -61,7 +61,11 @@ func ParseFilter(s string) (Filter, error) {
 		if len(f.Terms) == maxTerms {
 			return Filter{}, fmt.Errorf("the criteria have more AND conditions than the limit of %d", maxTerms)
 		}
-		f.Terms = append(f.Terms, Term{term[1], foldBoolean(term[2] + term[3] + term[4])})
+		value := term[2] + term[3] + term[4]
+		if term[1] != listAttribute {
+			value = foldBoolean(value)
+		}
+		f.Terms = append(f.Terms, Term{term[1], value})
 		rest = strings.TrimRight(rest[len(term[0]):], " ")
 	}
 	return f, nil

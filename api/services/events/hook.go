@@ -54,22 +54,48 @@ func ListHooks(r record.Reader, behind string) ([]Subscription, error) {
 	return page, err
 }
 
+// HookSettings describes a webhook.
+type HookSettings struct {
+	Criteria, URL string
+	Secret        []byte
+	// If set, Application is the owner of the list that the criteria name. Signals about pointers need its grant for
+	// Organisation.
+	Application, Organisation string
+}
+
+// checkHook rejects a webhook that lacks the application or the grant that its criteria need.
+func checkHook(r record.Reader, s Subscription, f Filter) error {
+	switch {
+	case f.Type == PointerSignal && (s.Application == "" || s.Organisation == ""):
+		return NewSignalError(400, PointerSignal+" needs the application and the organisation whose grant applies")
+	case f.list() != "" && s.Application == "":
+		return NewSignalError(400, "a condition on list needs the application to which the list belongs")
+	}
+	return checkPointerSubscription(r, s, f)
+}
+
 // NewHook creates a webhook.
-func NewHook(tx *txn.Tx, id, criteria, url string, secret []byte, now time.Time) error {
-	filter, err := ParseFilter(criteria)
+func NewHook(tx *txn.Tx, id string, with HookSettings, now time.Time) error {
+	filter, err := ParseFilter(with.Criteria)
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrBadHook, err)
 	}
 	if err := checkSignal(tx.Untracked(), filter.Type); err != nil {
 		return err
 	}
-	create(tx, Subscription{ID: id, Service: Hooks, Owner: hookOwner, Created: microseconds(now), Criteria: criteria,
-		Endpoint: url, Payload: payloadEvent, Secret: secret}, "")
+	s := Subscription{
+		ID: id, Service: Hooks, Owner: hookOwner, Created: microseconds(now), Criteria: with.Criteria, Endpoint: with.URL,
+		Payload: payloadEvent, Secret: with.Secret, Application: with.Application, Organisation: with.Organisation,
+	}
+	if err := checkHook(tx.Untracked(), s, filter); err != nil {
+		return err
+	}
+	create(tx, s, "")
 	return startTestSignals(tx, filter, now)
 }
 
-// ReplaceHook gives a webhook a new secret, and new criteria or a new URL unless they are empty. Its queue stays.
-func ReplaceHook(tx *txn.Tx, id, criteria, url string, secret []byte, now time.Time) error {
+// ReplaceHook gives a webhook a new secret, and the other settings that are not empty. Its queue stays.
+func ReplaceHook(tx *txn.Tx, id string, with HookSettings, now time.Time) error {
 	h, found, err := findHook(tx, id)
 	if err != nil {
 		return err
@@ -78,7 +104,8 @@ func ReplaceHook(tx *txn.Tx, id, criteria, url string, secret []byte, now time.T
 		return fmt.Errorf("%w: no such webhook", ErrBadHook)
 	}
 	before, _ := ParseFilter(h.Criteria)
-	h.Criteria, h.Endpoint, h.Secret = cmp.Or(criteria, h.Criteria), cmp.Or(url, h.Endpoint), secret
+	h.Criteria, h.Endpoint, h.Secret = cmp.Or(with.Criteria, h.Criteria), cmp.Or(with.URL, h.Endpoint), with.Secret
+	h.Application, h.Organisation = cmp.Or(with.Application, h.Application), cmp.Or(with.Organisation, h.Organisation)
 	filter, err := ParseFilter(h.Criteria)
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrBadHook, err)
@@ -87,6 +114,9 @@ func ReplaceHook(tx *txn.Tx, id, criteria, url string, secret []byte, now time.T
 		if err := checkSignal(tx.Untracked(), filter.Type); err != nil {
 			return err
 		}
+	}
+	if err := checkHook(tx.Untracked(), h.Subscription, filter); err != nil {
+		return err
 	}
 	subscriptionTable.Put(tx, h.key, h.Subscription)
 	return startTestSignals(tx, filter, now)

@@ -100,7 +100,7 @@ func TestHooksAreListed(t *testing.T) {
 	s := newShelf()
 	for i := range events.PageSize + 1 {
 		m, err := txn.Run(s, "", func(tx *txn.Tx) error {
-			return events.NewHook(tx, fmt.Sprintf("%03d", i), "eventType=pds-change-of-gp-2", "https://h", nil, s.time)
+			return events.NewHook(tx, fmt.Sprintf("%03d", i), events.HookSettings{Criteria: "eventType=pds-change-of-gp-2", URL: "https://h"}, s.time)
 		})
 		if err != nil {
 			t.Fatal(err)

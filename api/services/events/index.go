@@ -88,7 +88,9 @@ func compile(s Subscription) (c *compiled, ok bool) {
 	}
 	c.filter = filter
 	key := indexKey{event: c.filter.Type}
-	if len(c.filter.Terms) > 0 {
+	if name := filter.list(); name != "" {
+		key.by, key.value = byList, listID(s.application(), name)
+	} else if len(c.filter.Terms) > 0 {
 		best := slices.MaxFunc(c.filter.Terms, func(a, b Term) int { return a.selectivity() - b.selectivity() })
 		key.by, key.value = attributePrefix+best.Attribute, best.Value
 	}
@@ -133,6 +135,13 @@ func (x *Index) wanted(event string) bool {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
 	return len(x.uses[event]) > 0
+}
+
+// hasLists reports whether an event type has any subscription with a condition on a list.
+func (x *Index) hasLists(event string) bool {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	return x.uses[event][byList] > 0
 }
 
 // candidates yields the subscriptions that may match an event, in the same order on every node. values returns the

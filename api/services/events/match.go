@@ -10,6 +10,7 @@ import (
 	"vertebra/api/framework/directory"
 	"vertebra/api/framework/fact"
 	"vertebra/api/framework/people"
+	"vertebra/api/framework/service"
 	"vertebra/storage/record"
 )
 
@@ -70,6 +71,8 @@ type Notice struct {
 	// If set, Recipient owns the mailbox of an event message, and must have it too.
 	Subscribers []Subscriber `json:"for,omitempty"`
 	Recipient   string       `json:"recipient,omitempty"`
+	// If set, Grant is the right to a type of pointer that the subscriber must still have.
+	Grant *service.PointerGrant `json:"grant,omitempty"`
 	// Letter is the Rest of the dead letter that the notification would become at its target. It is the same in a replay.
 	Letter string `json:"letter,omitempty"`
 	// NeedsRecheck reports that Match could not check the restriction, because the surviving record is in another shard.
@@ -80,6 +83,9 @@ type Notice struct {
 
 // Match returns the notifications for an event, given a view of its shard. It fails only if a read fails.
 func (b *Registry) Match(r record.Reader, e Event) ([]Notice, error) {
+	if e.Type == fact.ListedSignal {
+		return b.continueTour(r, e)
+	}
 	merged, err := people.MergeListOf(r, fhir.Number(e.Subject))
 	if err != nil {
 		return nil, err
@@ -108,11 +114,18 @@ func (b *Registry) Match(r record.Reader, e Event) ([]Notice, error) {
 		return nil, err
 	}
 	further, err := o.forMerged(merged.Numbers)
-	notices := slices.Concat(messages, b.signals(o), further)
+	if err != nil {
+		return nil, err
+	}
+	notices := o.markForRecheck(slices.Concat(messages, b.signals(o), further))
+	listed, err := b.beginTours(r, o)
+	if err != nil {
+		return nil, err
+	}
 	if o.readErr != nil {
 		return nil, o.readErr
 	}
-	return o.markForRecheck(notices), err
+	return append(notices, listed...), nil
 }
 
 // relevant reports whether anything but an explicit subscription may match. It lets Match skip most events without
@@ -384,8 +397,11 @@ func (b *Registry) signals(o *eventContext) []Notice {
 	var notices []Notice
 	for _, e := range o.signals {
 		values := func(by string) []string {
-			if by == "" {
+			switch by {
+			case "":
 				return []string{""}
+			case byList: // see beginTours
+				return nil
 			}
 			return b.signalValues(e, strings.TrimPrefix(by, attributePrefix), o.at)
 		}
@@ -426,6 +442,9 @@ func (b *Registry) signalValues(e CloudEvent, attribute string, at time.Time) []
 // matches reports whether a signal from the given time matches a filter.
 func (b *Registry) matches(f Filter, e CloudEvent, at time.Time) bool {
 	return e.Type == f.Type && !slices.ContainsFunc(f.Terms, func(t Term) bool {
+		if t.Attribute == listAttribute { // the Index applies the first such term
+			return t.Value != f.list()
+		}
 		if value, ok := e.value(t.Attribute); ok && value == t.Value {
 			return false // the usual case needs no directory
 		}
@@ -449,7 +468,13 @@ func signalNotice(e CloudEvent, body []byte, c *compiled, links string) Notice {
 		n.Queue = c.Endpoint
 	default:
 		n.Mailbox, n.Workflow = meshEndpoint(c.Endpoint)
+	}
+	if n.Queue == "" && (c.Service != Hooks || c.Application != "") {
 		n.Subscribers = []Subscriber{c.Subscriber()}
+	}
+	if e.Type == PointerSignal {
+		grant := c.grant(e.pointerType)
+		n.Grant = &grant
 	}
 	return n
 }

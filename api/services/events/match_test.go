@@ -178,7 +178,9 @@ func TestTestSignalsBegin(t *testing.T) {
 			return d, err
 		},
 		"webhook": func(s *shelf) (record.Mutation, error) {
-			return txn.Run(s, "", func(tx *txn.Tx) error { return events.NewHook(tx, "h", criteria, "https://h", nil, s.time) })
+			return txn.Run(s, "", func(tx *txn.Tx) error {
+				return events.NewHook(tx, "h", events.HookSettings{Criteria: criteria, URL: "https://h"}, s.time)
+			})
 		},
 		"new": func(s *shelf) (record.Mutation, error) {
 			d, err := s.try(func(tx *txn.Tx) (fhir.Response, error) {

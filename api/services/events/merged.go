@@ -14,10 +14,10 @@ import (
 // event for a merged number is therefore relayed to the surviving number's shard, which checks for restrictions. That
 // shard relays every message to the shards of the merged numbers, for their explicit subscriptions.
 
-// followMerge sets o.relay if a published event or birth names a merged number. It reports false for a message that was
+// followMerge sets o.relay if a published event, pointer or birth names a merged number. It reports false for a message that was
 // relayed to a merged number, if that merge has since been undone.
 func (o *eventContext) followMerge(r record.Reader) (notify bool, err error) {
-	if o.fact.Kind != fact.Message && o.fact.Kind != fact.Signal && o.fact.Kind != fact.BirthToMother {
+	if !slices.Contains([]string{fact.Message, fact.Signal, fact.BirthToMother, fact.PointerChange}, o.fact.Kind) {
 		return true, nil
 	}
 	holder, err := people.HolderOf(r, fhir.Number(o.fact.Subject))

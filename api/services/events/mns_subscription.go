@@ -34,6 +34,8 @@ func MaySubscribe(caller access.Caller) error {
 type SignalRequest struct {
 	resource *fhir.Value
 	filter   Filter
+	// organisation is set only for signals about pointers.
+	organisation string
 }
 
 // ParseSignalRequest parses the body of POST (create) or PUT /subscriptions. The error lists all invalid fields.
@@ -118,7 +120,7 @@ func (q SignalRequest) subscription(id, owner string, created int64) Subscriptio
 	v.Delete("resourceType")
 	v.SetFirst("id", fhir.NewString(id))
 	v.SetFirst("resourceType", fhir.NewString("Subscription"))
-	return Subscription{ID: id, Service: Signals, Owner: owner, Created: created,
+	return Subscription{ID: id, Service: Signals, Owner: owner, Organisation: q.organisation, Created: created,
 		Criteria: v.Get("criteria").Str(), Endpoint: channel.Get("endpoint").Str(),
 		Payload: channel.Get("payload").Str(), Resource: v.JSON()}
 }
@@ -253,6 +255,9 @@ func SubscribeSignals(tx *txn.Tx, q SignalRequest, id string, caller access.Call
 		return fhir.Response{}, err
 	}
 	s := q.subscription(id, caller.Application, microseconds(now))
+	if err := checkPointerSubscription(tx.Untracked(), s, q.filter); err != nil {
+		return fhir.Response{}, err
+	}
 	create(tx, s, "")
 	if err := joinIdentical(tx, s); err != nil {
 		return fhir.Response{}, err
@@ -292,6 +297,9 @@ func ReplaceSignals(tx *txn.Tx, q SignalRequest, id string, caller access.Caller
 		}
 	}
 	s := q.subscription(h.ID, h.Owner, h.Created)
+	if err := checkPointerSubscription(tx.Untracked(), s, q.filter); err != nil {
+		return fhir.Response{}, err
+	}
 	subscriptionTable.Put(tx, h.key, s)
 	if before := identicalKey(h.Subscription); before != identicalKey(s) {
 		tx.BlindDelete(before)

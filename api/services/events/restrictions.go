@@ -10,13 +10,24 @@ import (
 
 // Restrictions are checked when a notification is created. Package delivery checks them again when it is handed over.
 
-// markForRecheck records the patients to check at delivery. It exempts the signals of a restricted patient, which are
-// sent because of the restriction.
+// markForRecheck records the patients to check at delivery. It exempts the signals that are sent because of a
+// restriction or an invalidation.
 func (o *eventContext) markForRecheck(notices []Notice) []Notice {
-	if o.anyPatient(person.restricted) {
+	about := o.toRecheck()
+	if about == nil {
 		return notices
 	}
-	var about []string
+	for i := range notices {
+		notices[i].RecheckPatients, notices[i].NeedsRecheck = about, o.people.now.standing.Status.State == people.Superseded
+	}
+	return notices
+}
+
+// toRecheck returns those patients.
+func (o *eventContext) toRecheck() (about []string) {
+	if o.namesOnlyNumber() {
+		return nil
+	}
 	for _, number := range [...]string{string(o.fact.Subject), o.people.after.number} { // mother and baby differ in a birth
 		if _, ok := fhir.ParseNumber(number); ok && !slices.Contains(about, number) {
 			about = append(about, number)
@@ -25,10 +36,7 @@ func (o *eventContext) markForRecheck(notices []Notice) []Notice {
 	if o.fromRetained() {
 		about = append(about, o.message.Retained)
 	}
-	for i := range notices {
-		notices[i].RecheckPatients, notices[i].NeedsRecheck = about, o.people.now.standing.Status.State == people.Superseded
-	}
-	return notices
+	return about
 }
 
 // ShouldWithhold reports whether any of the notification's patients is now restricted or invalidated, following merges. get

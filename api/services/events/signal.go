@@ -20,6 +20,8 @@ type CloudEvent struct {
 	attribute func(name string) (string, bool)
 	// raw is the event as it was published.
 	raw *fhir.Value
+	// pointerType is the type of the pointer, as system|code, in a PointerSignal.
+	pointerType string
 	// v1 marks a version 1 signal.
 	v1 bool
 }
@@ -96,6 +98,11 @@ const PublishPermission = "events:create:"
 
 // MayPublish checks that a caller may publish an event type.
 func MayPublish(caller access.Caller, eventType string) error {
+	if eventType == PointerSignal {
+		denied := NewSignalError(403, "User is not authorized to handle the requested event type")
+		denied.Detail = "only the record locator sends " + PointerSignal
+		return denied
+	}
 	permits := func(scope string) bool {
 		permitted, ok := strings.CutPrefix(scope, PublishPermission)
 		start, wild := strings.CutSuffix(permitted, "*")
@@ -130,9 +137,11 @@ func (e CloudEvent) value(attribute string) (string, bool) {
 }
 
 // JSON encodes the signal.
-func (e CloudEvent) JSON() []byte {
+func (e CloudEvent) JSON() []byte { return e.tree().JSON() }
+
+func (e CloudEvent) tree() *fhir.Value {
 	if e.raw != nil {
-		return e.raw.JSON()
+		return e.raw
 	}
 	v := fhir.Object("specversion", "1.0", "id", e.ID, "source", e.Source, "type", e.Type,
 		"time", instant(e.Time))
@@ -143,7 +152,7 @@ func (e CloudEvent) JSON() []byte {
 			v.Set(optional.name, fhir.NewString(optional.value))
 		}
 	}
-	return v.JSON()
+	return v
 }
 
 // subscriptionsPath precedes the ID in a subscription's URL.

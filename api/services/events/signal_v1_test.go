@@ -121,7 +121,9 @@ func TestNoSilentSubscriptions(t *testing.T) {
 		if want == "" != (err == nil) || want != "" && (!errors.As(err, &refusal) || refusal.Status != 400 || !strings.Contains(refusal.Reason(), want)) {
 			t.Errorf("%s: %v", event, err)
 		}
-		if _, err := txn.Run(s, "", func(tx *txn.Tx) error { return events.NewHook(tx, "h", "eventType="+event, "https://h", nil, s.time) }); (err == nil) != (want == "") {
+		if _, err := txn.Run(s, "", func(tx *txn.Tx) error {
+			return events.NewHook(tx, "h", events.HookSettings{Criteria: "eventType=" + event, URL: "https://h"}, s.time)
+		}); (err == nil) != (want == "") {
 			t.Errorf("a webhook for %s: %v", event, err)
 		}
 	}

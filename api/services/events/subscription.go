@@ -33,8 +33,11 @@ type Subscription struct {
 	Service Service `json:"service"`
 	// Owner is an organisation for Messages, and an application for Signals.
 	Owner string `json:"owner"`
-	// Application is the application that created a message subscription. Releases before 0.7 did not store it.
+	// Application is the application that created a message subscription. Releases before 0.7 did not store it. For a
+	// webhook, it is the application whose lists and grant apply, if any.
 	Application string `json:"application,omitempty"`
+	// Organisation is the one whose grant applies to signals about pointers.
+	Organisation string `json:"organisation,omitempty"`
 	// Created is the cluster time in Unix microseconds. Earlier events do not match.
 	Created int64 `json:"created"`
 	// If set, End is when a message subscription stops matching.
@@ -61,7 +64,15 @@ func (s Subscription) Subscriber() Subscriber {
 	if s.Service == Messages {
 		return Subscriber{s.Application, s.Owner}
 	}
-	return Subscriber{Application: s.Owner}
+	return Subscriber{Application: s.application()}
+}
+
+// application returns the application to which a signal subscription or a webhook belongs, or "".
+func (s Subscription) application() string {
+	if s.Service == Hooks {
+		return s.Application
+	}
+	return s.Owner
 }
 
 // Mailbox returns the mailbox to which the subscription delivers, or "" if it has another kind of endpoint.

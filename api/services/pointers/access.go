@@ -1,9 +1,12 @@
 package pointers
 
-import "vertebra/api/framework/access"
+import (
+	"vertebra/api/framework/access"
+	"vertebra/api/framework/service"
+)
 
 // apis lists the API names that a token's scope may use for this service.
-var apis = []string{"record-locator", "national-record-locator"}
+var apis = service.PointerAPIs()
 
 // accessPolicy is the access policy. Patients have no access. Every operation also checks the caller's [Permission].
 var accessPolicy = access.Policy{

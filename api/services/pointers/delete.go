@@ -64,7 +64,7 @@ func (d *Deletion) delete(tx *txn.Tx) (err error) {
 		return err
 	}
 	tx.SetOutcome(d.request, d.outcome())
-	return remove(tx, d.gone)
+	return withdraw(tx, d.gone)
 }
 
 func (d *Deletion) outcome() record.Outcome { return outcome(deleted, d.found.Person, d.id) }

@@ -33,6 +33,8 @@ type Draft struct {
 	relations      []relation
 	// merged holds the targets of relatesTo that are under another of the patient's NHS numbers.
 	merged map[ID]mergedTarget
+	// isLoaded means that the draft comes from a bulk load, which sends no signal.
+	isLoaded bool
 	// yields means that the draft is not stored if it has a successor. hasMergedSuccessor reports one under another of
 	// the patient's NHS numbers, and isOutdated that the placement has found one.
 	yields, hasMergedSuccessor, isOutdated bool

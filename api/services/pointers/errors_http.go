@@ -7,6 +7,8 @@ import (
 // translateIssue translates a server error to the record locator's codes, preserving its status.
 func translateIssue(i *fhir.Issue) *RequestError {
 	switch {
+	case i.Coding.Code == string(CodeBeingIndexed):
+		return &RequestError{Issues: []*fhir.Issue{i}}
 	case i.Status == 503 || i.Status == 504:
 		return reject(i.Status, "transient", CodeInternalError, "The service is temporarily unavailable. Please try again later.")
 	case i.Status >= 500:

@@ -141,7 +141,7 @@ func (s *producer) awaitInventory(ctx context.Context) error {
 			return nil
 		}
 		if !isUpgraded || time.Since(s.firstInventory()) > backfillWait {
-			return reject(503, "transient", CodeBeingIndexed, "The inventory is not complete yet. Please try again later.")
+			return errBeingIndexed
 		}
 		if err := service.Pause(ctx, 50*time.Millisecond); err != nil {
 			return err
@@ -150,15 +150,15 @@ func (s *producer) awaitInventory(ctx context.Context) error {
 	return nil
 }
 
-// beingIndexedMapping adds Retry-After to the error of awaitInventory.
+// errBeingIndexed means that some pointers lack their place in the inventory.
+var errBeingIndexed = errors.New("pointers: the inventory is not complete")
+
 func beingIndexedMapping() service.ErrorMapping {
-	m := service.IssueMapping[*RequestError]("pointers.CodeBeingIndexed")
-	m.Retry = 5 * time.Second
-	m.Is = func(err error) bool {
-		rejection, ok := errors.AsType[*RequestError](err)
-		return ok && rejection.Issues[0].Coding.Code == string(CodeBeingIndexed)
+	issue := newIssue(503, "transient", CodeBeingIndexed, "The inventory is not complete yet. Please try again later.")
+	return service.ErrorMapping{
+		Name: "pointers.errBeingIndexed", Is: service.Equals(errBeingIndexed), Retry: 5 * time.Second,
+		Issue: func(error) *fhir.Issue { return issue },
 	}
-	return m
 }
 
 // inventoryPage returns the page that a request asks for.

@@ -21,7 +21,7 @@ func ParseLoad(body []byte) (Draft, Requester, error) {
 	if err != nil {
 		return Draft{}, Requester{}, err
 	}
-	d.relations = nil
+	d.relations, d.isLoaded = nil, true
 	ods, extension, _ := strings.Cut(d.ID.Producer(), ".")
 	q := Requester{Application: "load", ODS: ods, Extension: extension, Types: KnownTypes(), KeepDates: true}
 	return d, q, d.authorise(q)

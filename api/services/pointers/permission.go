@@ -1,8 +1,6 @@
 package pointers
 
 import (
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"slices"
 
@@ -21,25 +19,14 @@ const (
 var ErrBadPermission = errors.New(
 	"pointers: a permission needs an application and an organisation, and may have 200 types of 200 characters")
 
-// Permission lists what one organisation may do through one application. It is stored in the control group, so every
-// node has a copy.
-type Permission struct {
-	Application string `json:"appId"`
-	// Organisation is ODS or ODS.EXT.
-	Organisation string `json:"odsCode"`
-	// Types are the permitted types, system|code.
-	Types []string `json:"pointerTypes"`
-	// Flags holds values of KnownFlags. They add to the flags that a trusted gateway sends.
-	Flags []string `json:"permissions,omitempty"`
-}
+// Permission lists what one organisation may do through one application. Its Flags are values of KnownFlags.
+type Permission service.PointerPermission
 
 var permissionTable = txn.Table[Permission]{ID: record.PointerPermissions}
 
-// PermissionKey returns the key of a permission. It is a hash, because an application's ID can be long.
+// PermissionKey returns the key of a permission.
 func PermissionKey(application, organisation string) record.Key {
-	sum := sha256.Sum256([]byte(application + "\x00" + organisation))
-	return record.Key{Table: record.PointerPermissions,
-		Subject: record.Subject(record.ControlPrefix + "pointers/" + hex.EncodeToString(sum[:]))}
+	return service.PointerGrant{Application: application, Organisation: organisation}.Key()
 }
 
 // Grant stores a permission, replacing any earlier one. A permission without types or flags allows nothing.

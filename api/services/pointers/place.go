@@ -7,6 +7,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/alias"
+	"vertebra/api/framework/fact"
 	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
@@ -133,6 +134,16 @@ func (p *Placement) discard(tx *txn.Tx) error {
 	if err := p.removeTargets(tx); err != nil {
 		return err
 	}
+	for _, target := range p.targets.replaced {
+		target.signal(tx, fact.PointerDeleted, target.record.Key)
+	}
+	for _, id := range p.draft.replacedMerged() { // a supersedeStep deletes these, but the fact needs this shard
+		old := p.draft.merged[id]
+		e := fact.Pointer{Action: fact.PointerDeleted, ID: string(id), Number: string(old.alias.Person), Type: old.kind,
+			Custodian: odsOf(p.draft.custodian)}.Event()
+		e.Subject = tx.Subject()
+		tx.Emit(e)
+	}
 	o := outcome(p.targets.result(), p.draft.Person, p.draft.ID)
 	o.Version = notStored
 	tx.SetOutcome(p.request, o)
@@ -155,6 +166,13 @@ func (p *Placement) place(tx *txn.Tx, n alias.Name, attempt alias.Attempt) error
 		Key: pointerKey(d.Person, id), Version: attempt.Version(),
 		Body: d.withServerFields(id, p.begun, p.requester.KeepDates).JSON(),
 	}))
+	switch {
+	case d.isLoaded:
+	case p.targets.any:
+		a.signal(tx, fact.PointerSupersedes, pointerKey(d.Person, id))
+	default:
+		a.signal(tx, fact.PointerCreated, pointerKey(d.Person, id))
+	}
 	return nil
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/alias"
+	"vertebra/api/framework/fact"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
@@ -44,6 +45,9 @@ func (Registrar) Add(tx *txn.Tx, p service.Pointer, now time.Time) error {
 	write := record.Write{Key: pointerKey(d.Person, ID(p.ID)), Version: a.attempt.Version(), Body: d.withServerFields(ID(p.ID), now, false).JSON()}
 	tx.Require(write.Key, 0)
 	tx.Put(a.write(write))
+	if !p.IsCopy {
+		a.signal(tx, fact.PointerCreated, write.Key)
+	}
 	return alias.Add(tx, ID(p.ID).name(), d.Person)
 }
 
@@ -53,5 +57,5 @@ func (Registrar) Remove(tx *txn.Tx, person record.Subject, id string) error {
 	if err != nil || !found {
 		return err
 	}
-	return remove(tx, p)
+	return withdraw(tx, p)
 }

@@ -8,6 +8,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/validate"
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/service"
 )
 
 // Requester identifies an application and the organisation that it acts for.
@@ -138,7 +139,7 @@ func parseConnection(text string) (q Requester, ok bool) {
 
 // The flags of a permission.
 const (
-	flagAllTypes      = "allow-all-pointer-types"
+	flagAllTypes      = service.AllPointerTypes
 	flagKeepDates     = "audit-dates-from-payload"
 	flagIgnoreMissing = "supersede-ignore-delete-fail"
 )

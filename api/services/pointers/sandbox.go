@@ -30,7 +30,7 @@ func seedPermissions(seed service.Seed) (service.SeedFunc, error) {
 				return service.SeedAt("seed.nrlPermissions", err)
 			}
 		}
-		for _, persona := range []string{"healthcare-worker", "app", "privileged-application-restricted"} {
+		for _, persona := range []string{"healthcare-worker", "app", "privileged-application-restricted", "app:mns"} {
 			caller, _ := access.PersonaCaller(persona)
 			key := PermissionKey(caller.Application, caller.Organisation)
 			err := change(ctx, key.Subject, func(tx *txn.Tx) error {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/framework/fact"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
@@ -109,6 +110,7 @@ func (u *Update) replace(tx *txn.Tx) (err error) {
 	a.category = draft.category
 	u.resp = updated.response(draft.ID)
 	tx.Put(a.write(record.Write{Key: old.record.Key, Body: next.JSON()}))
+	a.signal(tx, fact.PointerUpdated, old.record.Key)
 	tx.SetOutcome(u.request, outcome(updated, u.person, draft.ID))
 	return nil
 }

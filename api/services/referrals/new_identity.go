@@ -100,7 +100,9 @@ func (s *server) carryRecord(ctx context.Context, store service.Store, c *carry.
 		if err := alias.Add(tx, idName(next.ID), tx.Subject()); err != nil || next.Pointer == "" {
 			return err
 		}
-		return s.Pointers.Add(tx, s.pointerTo(next), next.Created)
+		pointer := s.pointerTo(next)
+		pointer.IsCopy = true
+		return s.Pointers.Add(tx, pointer, next.Created)
 	})
 }
 

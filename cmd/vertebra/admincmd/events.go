@@ -172,6 +172,8 @@ func webhookCommand(o *adminapi.Operator) *cobra.Command {
 		})
 	add.Flags().StringVar(&r.Criteria, "criteria", "", "event filter, such as eventType='pds-change-of-gp-2'")
 	add.Flags().StringVar(&r.URL, "url", "", "URL to deliver events to")
+	add.Flags().StringVar(&r.Application, "app", "", "application whose list and grant of pointer types the criteria use")
+	add.Flags().StringVar(&r.ODS, "organisation", "", "organisation whose grant applies to signals about pointers")
 	add.Flags().StringVar(&r.Replace, "replace", "",
 		"ID of a webhook that keeps its queue, and gets a new secret and any URL or criteria given")
 	end := eventsCall(o, "end ID", "Delete a webhook and the signals that wait for it", cobra.ExactArgs(1), "webhook",

@@ -253,6 +253,60 @@ func (x *ListSignalsRequest) GetFurther() []*Parameter {
 	return nil
 }
 
+type ListMemberRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The list's name: 1 to 40 letters, digits and hyphens.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// Any of the patient's NHS numbers.
+	NhsNumber     string `protobuf:"bytes,2,opt,name=nhs_number,json=nhsNumber,proto3" json:"nhs_number,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListMemberRequest) Reset() {
+	*x = ListMemberRequest{}
+	mi := &file_vertebra_v1_events_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListMemberRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListMemberRequest) ProtoMessage() {}
+
+func (x *ListMemberRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_vertebra_v1_events_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListMemberRequest.ProtoReflect.Descriptor instead.
+func (*ListMemberRequest) Descriptor() ([]byte, []int) {
+	return file_vertebra_v1_events_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *ListMemberRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ListMemberRequest) GetNhsNumber() string {
+	if x != nil {
+		return x.NhsNumber
+	}
+	return ""
+}
+
 type ListEventTypesRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -261,7 +315,7 @@ type ListEventTypesRequest struct {
 
 func (x *ListEventTypesRequest) Reset() {
 	*x = ListEventTypesRequest{}
-	mi := &file_vertebra_v1_events_proto_msgTypes[5]
+	mi := &file_vertebra_v1_events_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -273,7 +327,7 @@ func (x *ListEventTypesRequest) String() string {
 func (*ListEventTypesRequest) ProtoMessage() {}
 
 func (x *ListEventTypesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_vertebra_v1_events_proto_msgTypes[5]
+	mi := &file_vertebra_v1_events_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -286,7 +340,7 @@ func (x *ListEventTypesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListEventTypesRequest.ProtoReflect.Descriptor instead.
 func (*ListEventTypesRequest) Descriptor() ([]byte, []int) {
-	return file_vertebra_v1_events_proto_rawDescGZIP(), []int{5}
+	return file_vertebra_v1_events_proto_rawDescGZIP(), []int{6}
 }
 
 type ReplaceSignalsRequest struct {
@@ -299,7 +353,7 @@ type ReplaceSignalsRequest struct {
 
 func (x *ReplaceSignalsRequest) Reset() {
 	*x = ReplaceSignalsRequest{}
-	mi := &file_vertebra_v1_events_proto_msgTypes[6]
+	mi := &file_vertebra_v1_events_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -311,7 +365,7 @@ func (x *ReplaceSignalsRequest) String() string {
 func (*ReplaceSignalsRequest) ProtoMessage() {}
 
 func (x *ReplaceSignalsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_vertebra_v1_events_proto_msgTypes[6]
+	mi := &file_vertebra_v1_events_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -324,7 +378,7 @@ func (x *ReplaceSignalsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceSignalsRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceSignalsRequest) Descriptor() ([]byte, []int) {
-	return file_vertebra_v1_events_proto_rawDescGZIP(), []int{6}
+	return file_vertebra_v1_events_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ReplaceSignalsRequest) GetId() string {
@@ -350,7 +404,7 @@ type PublishSignalRequest struct {
 
 func (x *PublishSignalRequest) Reset() {
 	*x = PublishSignalRequest{}
-	mi := &file_vertebra_v1_events_proto_msgTypes[7]
+	mi := &file_vertebra_v1_events_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -362,7 +416,7 @@ func (x *PublishSignalRequest) String() string {
 func (*PublishSignalRequest) ProtoMessage() {}
 
 func (x *PublishSignalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_vertebra_v1_events_proto_msgTypes[7]
+	mi := &file_vertebra_v1_events_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -375,7 +429,7 @@ func (x *PublishSignalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishSignalRequest.ProtoReflect.Descriptor instead.
 func (*PublishSignalRequest) Descriptor() ([]byte, []int) {
-	return file_vertebra_v1_events_proto_rawDescGZIP(), []int{7}
+	return file_vertebra_v1_events_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *PublishSignalRequest) GetBody() *httpbody.HttpBody {
@@ -401,7 +455,11 @@ const file_vertebra_v1_events_proto_rawDesc = "" +
 	"\x12ListSignalsRequest\x12)\n" +
 	"\rcontinue_from\x18\x01 \x01(\tH\x00R\rcontinue_from\x88\x01\x01\x120\n" +
 	"\afurther\x18d \x03(\v2\x16.vertebra.v1.ParameterR\afurtherB\x10\n" +
-	"\x0e_continue_from\"\x17\n" +
+	"\x0e_continue_from\"F\n" +
+	"\x11ListMemberRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
+	"\n" +
+	"nhs_number\x18\x02 \x01(\tR\tnhsNumber\"\x17\n" +
 	"\x15ListEventTypesRequest\"Q\n" +
 	"\x15ReplaceSignalsRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12(\n" +
@@ -412,13 +470,17 @@ const file_vertebra_v1_events_proto_rawDesc = "" +
 	"\x12CreateSubscription\x12&.vertebra.v1.CreateSubscriptionRequest\x1a\x14.google.api.HttpBody\"%\x82\xd3\xe4\x93\x02\x1f:\x04body\"\x17/nems/STU3/Subscription\x12p\n" +
 	"\x10ReadSubscription\x12 .vertebra.v1.SubscriptionRequest\x1a\x14.google.api.HttpBody\"$\x82\xd3\xe4\x93\x02\x1e\x12\x1c/nems/STU3/Subscription/{id}\x12r\n" +
 	"\x12DeleteSubscription\x12 .vertebra.v1.SubscriptionRequest\x1a\x14.google.api.HttpBody\"$\x82\xd3\xe4\x93\x02\x1e*\x1c/nems/STU3/Subscription/{id}\x12~\n" +
-	"\x0ePublishMessage\x12\".vertebra.v1.PublishMessageRequest\x1a\x14.google.api.HttpBody\"2\x82\xd3\xe4\x93\x02,:\x04body\"$/nems/STU3/Events/1/$process-message2\xb8\a\n" +
+	"\x0ePublishMessage\x12\".vertebra.v1.PublishMessageRequest\x1a\x14.google.api.HttpBody\"2\x82\xd3\xe4\x93\x02,:\x04body\"$/nems/STU3/Events/1/$process-message2\xd2\n" +
+	"\n" +
 	"\fEventSignals\x12\x8b\x01\n" +
 	"\x10SubscribeSignals\x12$.vertebra.v1.SubscribeSignalsRequest\x1a\x14.google.api.HttpBody\";\x82\xd3\xe4\x93\x025:\x04body\"-/multicast-notification-service/subscriptions\x12{\n" +
 	"\vListSignals\x12\x1f.vertebra.v1.ListSignalsRequest\x1a\x14.google.api.HttpBody\"5\x82\xd3\xe4\x93\x02/\x12-/multicast-notification-service/subscriptions\x12\x81\x01\n" +
 	"\vReadSignals\x12 .vertebra.v1.SubscriptionRequest\x1a\x14.google.api.HttpBody\":\x82\xd3\xe4\x93\x024\x122/multicast-notification-service/subscriptions/{id}\x12\x8c\x01\n" +
 	"\x0eReplaceSignals\x12\".vertebra.v1.ReplaceSignalsRequest\x1a\x14.google.api.HttpBody\"@\x82\xd3\xe4\x93\x02::\x04body\x1a2/multicast-notification-service/subscriptions/{id}\x12\x88\x01\n" +
-	"\x12UnsubscribeSignals\x12 .vertebra.v1.SubscriptionRequest\x1a\x14.google.api.HttpBody\":\x82\xd3\xe4\x93\x024*2/multicast-notification-service/subscriptions/{id}\x12\x7f\n" +
+	"\x12UnsubscribeSignals\x12 .vertebra.v1.SubscriptionRequest\x1a\x14.google.api.HttpBody\":\x82\xd3\xe4\x93\x024*2/multicast-notification-service/subscriptions/{id}\x12\x84\x01\n" +
+	"\tAddToList\x12\x1e.vertebra.v1.ListMemberRequest\x1a\x14.google.api.HttpBody\"A\x82\xd3\xe4\x93\x02;\x1a9/multicast-notification-service/lists/{name}/{nhs_number}\x12\x89\x01\n" +
+	"\x0eRemoveFromList\x12\x1e.vertebra.v1.ListMemberRequest\x1a\x14.google.api.HttpBody\"A\x82\xd3\xe4\x93\x02;*9/multicast-notification-service/lists/{name}/{nhs_number}\x12\x84\x01\n" +
+	"\tCheckList\x12\x1e.vertebra.v1.ListMemberRequest\x1a\x14.google.api.HttpBody\"A\x82\xd3\xe4\x93\x02;\x129/multicast-notification-service/lists/{name}/{nhs_number}\x12\x7f\n" +
 	"\x0eListEventTypes\x12\".vertebra.v1.ListEventTypesRequest\x1a\x14.google.api.HttpBody\"3\x82\xd3\xe4\x93\x02-\x12+/multicast-notification-service/event-types\x12~\n" +
 	"\rPublishSignal\x12!.vertebra.v1.PublishSignalRequest\x1a\x14.google.api.HttpBody\"4\x82\xd3\xe4\x93\x02.:\x04body\"&/multicast-notification-service/eventsB+Z)vertebra/api/proto/vertebra/v1;vertebrav1b\x06proto3"
 
@@ -434,26 +496,27 @@ func file_vertebra_v1_events_proto_rawDescGZIP() []byte {
 	return file_vertebra_v1_events_proto_rawDescData
 }
 
-var file_vertebra_v1_events_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_vertebra_v1_events_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_vertebra_v1_events_proto_goTypes = []any{
 	(*CreateSubscriptionRequest)(nil), // 0: vertebra.v1.CreateSubscriptionRequest
 	(*SubscriptionRequest)(nil),       // 1: vertebra.v1.SubscriptionRequest
 	(*PublishMessageRequest)(nil),     // 2: vertebra.v1.PublishMessageRequest
 	(*SubscribeSignalsRequest)(nil),   // 3: vertebra.v1.SubscribeSignalsRequest
 	(*ListSignalsRequest)(nil),        // 4: vertebra.v1.ListSignalsRequest
-	(*ListEventTypesRequest)(nil),     // 5: vertebra.v1.ListEventTypesRequest
-	(*ReplaceSignalsRequest)(nil),     // 6: vertebra.v1.ReplaceSignalsRequest
-	(*PublishSignalRequest)(nil),      // 7: vertebra.v1.PublishSignalRequest
-	(*httpbody.HttpBody)(nil),         // 8: google.api.HttpBody
-	(*Parameter)(nil),                 // 9: vertebra.v1.Parameter
+	(*ListMemberRequest)(nil),         // 5: vertebra.v1.ListMemberRequest
+	(*ListEventTypesRequest)(nil),     // 6: vertebra.v1.ListEventTypesRequest
+	(*ReplaceSignalsRequest)(nil),     // 7: vertebra.v1.ReplaceSignalsRequest
+	(*PublishSignalRequest)(nil),      // 8: vertebra.v1.PublishSignalRequest
+	(*httpbody.HttpBody)(nil),         // 9: google.api.HttpBody
+	(*Parameter)(nil),                 // 10: vertebra.v1.Parameter
 }
 var file_vertebra_v1_events_proto_depIdxs = []int32{
-	8,  // 0: vertebra.v1.CreateSubscriptionRequest.body:type_name -> google.api.HttpBody
-	8,  // 1: vertebra.v1.PublishMessageRequest.body:type_name -> google.api.HttpBody
-	8,  // 2: vertebra.v1.SubscribeSignalsRequest.body:type_name -> google.api.HttpBody
-	9,  // 3: vertebra.v1.ListSignalsRequest.further:type_name -> vertebra.v1.Parameter
-	8,  // 4: vertebra.v1.ReplaceSignalsRequest.body:type_name -> google.api.HttpBody
-	8,  // 5: vertebra.v1.PublishSignalRequest.body:type_name -> google.api.HttpBody
+	9,  // 0: vertebra.v1.CreateSubscriptionRequest.body:type_name -> google.api.HttpBody
+	9,  // 1: vertebra.v1.PublishMessageRequest.body:type_name -> google.api.HttpBody
+	9,  // 2: vertebra.v1.SubscribeSignalsRequest.body:type_name -> google.api.HttpBody
+	10, // 3: vertebra.v1.ListSignalsRequest.further:type_name -> vertebra.v1.Parameter
+	9,  // 4: vertebra.v1.ReplaceSignalsRequest.body:type_name -> google.api.HttpBody
+	9,  // 5: vertebra.v1.PublishSignalRequest.body:type_name -> google.api.HttpBody
 	0,  // 6: vertebra.v1.EventMessages.CreateSubscription:input_type -> vertebra.v1.CreateSubscriptionRequest
 	1,  // 7: vertebra.v1.EventMessages.ReadSubscription:input_type -> vertebra.v1.SubscriptionRequest
 	1,  // 8: vertebra.v1.EventMessages.DeleteSubscription:input_type -> vertebra.v1.SubscriptionRequest
@@ -461,23 +524,29 @@ var file_vertebra_v1_events_proto_depIdxs = []int32{
 	3,  // 10: vertebra.v1.EventSignals.SubscribeSignals:input_type -> vertebra.v1.SubscribeSignalsRequest
 	4,  // 11: vertebra.v1.EventSignals.ListSignals:input_type -> vertebra.v1.ListSignalsRequest
 	1,  // 12: vertebra.v1.EventSignals.ReadSignals:input_type -> vertebra.v1.SubscriptionRequest
-	6,  // 13: vertebra.v1.EventSignals.ReplaceSignals:input_type -> vertebra.v1.ReplaceSignalsRequest
+	7,  // 13: vertebra.v1.EventSignals.ReplaceSignals:input_type -> vertebra.v1.ReplaceSignalsRequest
 	1,  // 14: vertebra.v1.EventSignals.UnsubscribeSignals:input_type -> vertebra.v1.SubscriptionRequest
-	5,  // 15: vertebra.v1.EventSignals.ListEventTypes:input_type -> vertebra.v1.ListEventTypesRequest
-	7,  // 16: vertebra.v1.EventSignals.PublishSignal:input_type -> vertebra.v1.PublishSignalRequest
-	8,  // 17: vertebra.v1.EventMessages.CreateSubscription:output_type -> google.api.HttpBody
-	8,  // 18: vertebra.v1.EventMessages.ReadSubscription:output_type -> google.api.HttpBody
-	8,  // 19: vertebra.v1.EventMessages.DeleteSubscription:output_type -> google.api.HttpBody
-	8,  // 20: vertebra.v1.EventMessages.PublishMessage:output_type -> google.api.HttpBody
-	8,  // 21: vertebra.v1.EventSignals.SubscribeSignals:output_type -> google.api.HttpBody
-	8,  // 22: vertebra.v1.EventSignals.ListSignals:output_type -> google.api.HttpBody
-	8,  // 23: vertebra.v1.EventSignals.ReadSignals:output_type -> google.api.HttpBody
-	8,  // 24: vertebra.v1.EventSignals.ReplaceSignals:output_type -> google.api.HttpBody
-	8,  // 25: vertebra.v1.EventSignals.UnsubscribeSignals:output_type -> google.api.HttpBody
-	8,  // 26: vertebra.v1.EventSignals.ListEventTypes:output_type -> google.api.HttpBody
-	8,  // 27: vertebra.v1.EventSignals.PublishSignal:output_type -> google.api.HttpBody
-	17, // [17:28] is the sub-list for method output_type
-	6,  // [6:17] is the sub-list for method input_type
+	5,  // 15: vertebra.v1.EventSignals.AddToList:input_type -> vertebra.v1.ListMemberRequest
+	5,  // 16: vertebra.v1.EventSignals.RemoveFromList:input_type -> vertebra.v1.ListMemberRequest
+	5,  // 17: vertebra.v1.EventSignals.CheckList:input_type -> vertebra.v1.ListMemberRequest
+	6,  // 18: vertebra.v1.EventSignals.ListEventTypes:input_type -> vertebra.v1.ListEventTypesRequest
+	8,  // 19: vertebra.v1.EventSignals.PublishSignal:input_type -> vertebra.v1.PublishSignalRequest
+	9,  // 20: vertebra.v1.EventMessages.CreateSubscription:output_type -> google.api.HttpBody
+	9,  // 21: vertebra.v1.EventMessages.ReadSubscription:output_type -> google.api.HttpBody
+	9,  // 22: vertebra.v1.EventMessages.DeleteSubscription:output_type -> google.api.HttpBody
+	9,  // 23: vertebra.v1.EventMessages.PublishMessage:output_type -> google.api.HttpBody
+	9,  // 24: vertebra.v1.EventSignals.SubscribeSignals:output_type -> google.api.HttpBody
+	9,  // 25: vertebra.v1.EventSignals.ListSignals:output_type -> google.api.HttpBody
+	9,  // 26: vertebra.v1.EventSignals.ReadSignals:output_type -> google.api.HttpBody
+	9,  // 27: vertebra.v1.EventSignals.ReplaceSignals:output_type -> google.api.HttpBody
+	9,  // 28: vertebra.v1.EventSignals.UnsubscribeSignals:output_type -> google.api.HttpBody
+	9,  // 29: vertebra.v1.EventSignals.AddToList:output_type -> google.api.HttpBody
+	9,  // 30: vertebra.v1.EventSignals.RemoveFromList:output_type -> google.api.HttpBody
+	9,  // 31: vertebra.v1.EventSignals.CheckList:output_type -> google.api.HttpBody
+	9,  // 32: vertebra.v1.EventSignals.ListEventTypes:output_type -> google.api.HttpBody
+	9,  // 33: vertebra.v1.EventSignals.PublishSignal:output_type -> google.api.HttpBody
+	20, // [20:34] is the sub-list for method output_type
+	6,  // [6:20] is the sub-list for method input_type
 	6,  // [6:6] is the sub-list for extension type_name
 	6,  // [6:6] is the sub-list for extension extendee
 	0,  // [0:6] is the sub-list for field type_name
@@ -496,7 +565,7 @@ func file_vertebra_v1_events_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_vertebra_v1_events_proto_rawDesc), len(file_vertebra_v1_events_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   8,
+			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -263,6 +263,9 @@ const (
 	EventSignals_ReadSignals_FullMethodName        = "/vertebra.v1.EventSignals/ReadSignals"
 	EventSignals_ReplaceSignals_FullMethodName     = "/vertebra.v1.EventSignals/ReplaceSignals"
 	EventSignals_UnsubscribeSignals_FullMethodName = "/vertebra.v1.EventSignals/UnsubscribeSignals"
+	EventSignals_AddToList_FullMethodName          = "/vertebra.v1.EventSignals/AddToList"
+	EventSignals_RemoveFromList_FullMethodName     = "/vertebra.v1.EventSignals/RemoveFromList"
+	EventSignals_CheckList_FullMethodName          = "/vertebra.v1.EventSignals/CheckList"
 	EventSignals_ListEventTypes_FullMethodName     = "/vertebra.v1.EventSignals/ListEventTypes"
 	EventSignals_PublishSignal_FullMethodName      = "/vertebra.v1.EventSignals/PublishSignal"
 )
@@ -284,6 +287,16 @@ type EventSignalsClient interface {
 	ReplaceSignals(ctx context.Context, in *ReplaceSignalsRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
 	// Delete a subscription.
 	UnsubscribeSignals(ctx context.Context, in *SubscriptionRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
+	// Add a patient to one of the application's lists.
+	//
+	// The list is created if it is new. The condition list='NAME' in a subscription's criteria matches its patients.
+	AddToList(ctx context.Context, in *ListMemberRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
+	// Remove a patient from a list, under all of their NHS numbers.
+	RemoveFromList(ctx context.Context, in *ListMemberRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
+	// Check whether a patient is on a list.
+	//
+	// The status is 204 if so, and otherwise 404.
+	CheckList(ctx context.Context, in *ListMemberRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
 	// List the event types.
 	ListEventTypes(ctx context.Context, in *ListEventTypesRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
 	// Publish a CloudEvent, or a signal of version 1.
@@ -348,6 +361,36 @@ func (c *eventSignalsClient) UnsubscribeSignals(ctx context.Context, in *Subscri
 	return out, nil
 }
 
+func (c *eventSignalsClient) AddToList(ctx context.Context, in *ListMemberRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(httpbody.HttpBody)
+	err := c.cc.Invoke(ctx, EventSignals_AddToList_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *eventSignalsClient) RemoveFromList(ctx context.Context, in *ListMemberRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(httpbody.HttpBody)
+	err := c.cc.Invoke(ctx, EventSignals_RemoveFromList_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *eventSignalsClient) CheckList(ctx context.Context, in *ListMemberRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(httpbody.HttpBody)
+	err := c.cc.Invoke(ctx, EventSignals_CheckList_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *eventSignalsClient) ListEventTypes(ctx context.Context, in *ListEventTypesRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(httpbody.HttpBody)
@@ -385,6 +428,16 @@ type EventSignalsServer interface {
 	ReplaceSignals(context.Context, *ReplaceSignalsRequest) (*httpbody.HttpBody, error)
 	// Delete a subscription.
 	UnsubscribeSignals(context.Context, *SubscriptionRequest) (*httpbody.HttpBody, error)
+	// Add a patient to one of the application's lists.
+	//
+	// The list is created if it is new. The condition list='NAME' in a subscription's criteria matches its patients.
+	AddToList(context.Context, *ListMemberRequest) (*httpbody.HttpBody, error)
+	// Remove a patient from a list, under all of their NHS numbers.
+	RemoveFromList(context.Context, *ListMemberRequest) (*httpbody.HttpBody, error)
+	// Check whether a patient is on a list.
+	//
+	// The status is 204 if so, and otherwise 404.
+	CheckList(context.Context, *ListMemberRequest) (*httpbody.HttpBody, error)
 	// List the event types.
 	ListEventTypes(context.Context, *ListEventTypesRequest) (*httpbody.HttpBody, error)
 	// Publish a CloudEvent, or a signal of version 1.
@@ -413,6 +466,15 @@ func (UnimplementedEventSignalsServer) ReplaceSignals(context.Context, *ReplaceS
 }
 func (UnimplementedEventSignalsServer) UnsubscribeSignals(context.Context, *SubscriptionRequest) (*httpbody.HttpBody, error) {
 	return nil, status.Error(codes.Unimplemented, "method UnsubscribeSignals not implemented")
+}
+func (UnimplementedEventSignalsServer) AddToList(context.Context, *ListMemberRequest) (*httpbody.HttpBody, error) {
+	return nil, status.Error(codes.Unimplemented, "method AddToList not implemented")
+}
+func (UnimplementedEventSignalsServer) RemoveFromList(context.Context, *ListMemberRequest) (*httpbody.HttpBody, error) {
+	return nil, status.Error(codes.Unimplemented, "method RemoveFromList not implemented")
+}
+func (UnimplementedEventSignalsServer) CheckList(context.Context, *ListMemberRequest) (*httpbody.HttpBody, error) {
+	return nil, status.Error(codes.Unimplemented, "method CheckList not implemented")
 }
 func (UnimplementedEventSignalsServer) ListEventTypes(context.Context, *ListEventTypesRequest) (*httpbody.HttpBody, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListEventTypes not implemented")
@@ -531,6 +593,60 @@ func _EventSignals_UnsubscribeSignals_Handler(srv interface{}, ctx context.Conte
 	return interceptor(ctx, in, info, handler)
 }
 
+func _EventSignals_AddToList_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListMemberRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(EventSignalsServer).AddToList(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: EventSignals_AddToList_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(EventSignalsServer).AddToList(ctx, req.(*ListMemberRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _EventSignals_RemoveFromList_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListMemberRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(EventSignalsServer).RemoveFromList(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: EventSignals_RemoveFromList_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(EventSignalsServer).RemoveFromList(ctx, req.(*ListMemberRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _EventSignals_CheckList_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListMemberRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(EventSignalsServer).CheckList(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: EventSignals_CheckList_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(EventSignalsServer).CheckList(ctx, req.(*ListMemberRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _EventSignals_ListEventTypes_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ListEventTypesRequest)
 	if err := dec(in); err != nil {
@@ -593,6 +709,18 @@ var EventSignals_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "UnsubscribeSignals",
 			Handler:    _EventSignals_UnsubscribeSignals_Handler,
+		},
+		{
+			MethodName: "AddToList",
+			Handler:    _EventSignals_AddToList_Handler,
+		},
+		{
+			MethodName: "RemoveFromList",
+			Handler:    _EventSignals_RemoveFromList_Handler,
+		},
+		{
+			MethodName: "CheckList",
+			Handler:    _EventSignals_CheckList_Handler,
 		},
 		{
 			MethodName: "ListEventTypes",

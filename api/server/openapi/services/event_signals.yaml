@@ -5,8 +5,15 @@ defaults:
   parameters:
     - {name: X-Correlation-ID, in: header, required: true, example: 11c46f5f-cdef-4865-94b2-0ee0edcc26da, description: "A UUID, repeated in the response. Optional in a sandbox."}
 operations:
-  SubscribeSignals: {summary: Subscribe to a type of signals., answers: {schema: Identified}}
-  ReplaceSignals: {answers: {schema: none}}
+  SubscribeSignals:
+    summary: Subscribe to a type of signals.
+    answers: {schema: Identified}
+    parameters: &organisation
+      - {name: NHSD-End-User-Organisation-ODS, in: header, description: "For nrl-pointer-change-1, the organisation whose grant of pointer types applies."}
+  ReplaceSignals: {answers: {schema: none}, parameters: *organisation}
+  AddToList: {answers: {schema: none}}
+  RemoveFromList: {answers: {schema: none}}
+  CheckList: {answers: {schema: none}}
   UnsubscribeSignals: {summary: Delete a subscription., answers: {schema: none}}
   ListEventTypes: {answers: {schema: EventTypes}}
   PublishSignal: {reads: {schema: CloudEvent, types: [application/cloudevents+json, application/json]}, answers: {schema: Identified}}
@@ -69,3 +76,16 @@ examples:
         "dataref": "https://vertebra.example/personal-demographics/FHIR/R4/Patient/9993997404"
       }
   - {name: unsubscribe-signals, summary: Delete it, operation: UnsubscribeSignals, as: app:mns, parameters: *subscription, status: 204}
+  - {name: add-to-list, summary: Follow Megan Kenworth, operation: AddToList, as: app:mns, parameters: &member {name: caseload, nhsNumber: "9993997404"}, status: 204}
+  - {name: check-list, summary: She is on it, operation: CheckList, as: app:mns, parameters: *member, status: 204}
+  - name: subscribe-pointers
+    summary: Changes to the pointers of the patients on a list
+    operation: SubscribeSignals
+    as: app:mns
+    status: 201
+    body: |
+      {
+        "resourceType": "Subscription", "status": "requested", "reason": "Direct care", "criteria": "eventType=nrl-pointer-change-1 AND list='caseload'",
+        "channel": {"type": "message", "endpoint": "mesh://X26ABC1?workflow_id=POINTERS", "payload": "application/json"}
+      }
+  - {name: remove-from-list, summary: Stop following her, operation: RemoveFromList, as: app:mns, parameters: *member, status: 204}

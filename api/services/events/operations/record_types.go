@@ -22,6 +22,16 @@ func recordTypes() []service.RecordType {
 			Restriction: service.RestrictionSuspends, NewIdentity: service.NewIdentityLeaves,
 			Retire: events.EndSubscriptions,
 		},
+	}, {
+		Table: record.PatientLists, Description: "memberships of lists",
+		Retention: service.Retention{
+			Period: "until deleted", Why: "they belong to their subscriber", Erasure: service.ErasureDeletes,
+		},
+		// A former identity stays on its lists, as any other invalidated number does.
+		Life: &service.LifeEvents{
+			Merge: service.MergeCombines, Unmerge: service.UnmergeSeparates, Death: service.DeathKeeps,
+			Restriction: service.RestrictionSuspends, NewIdentity: service.NewIdentityLeaves,
+		},
 	}, service.InternalTables("the settings of event delivery",
 		record.Systems, record.EventStages, record.Areas).Kept(service.KeptAsConfiguration()),
 		service.InternalTables("large events, and the queues of webhooks",

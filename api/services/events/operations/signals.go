@@ -16,6 +16,7 @@ import (
 	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/api/services/events"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -39,7 +40,7 @@ func (c SignalsConfig) New(env *service.Env) service.Module {
 		Access: service.Access{Policy: events.AccessPolicy()},
 		Errors: service.ErrorFormat{
 			Codes: fhir.SpineCodes, Unrouted: withoutID(fhir.SpineCodes),
-			Mappings: []service.ErrorMapping{{Name: "events.SignalError", Is: service.Is[*events.SignalError], Issue: issueOf}},
+			Mappings: []service.ErrorMapping{{Name: "events.SignalError", Is: service.Is[*events.SignalError], Issue: issueOf}, notUpgradedMapping()},
 			Render: func(f service.Failure) (body []byte, contentType string) {
 				refusal := events.NewSignalError(f.Status, f.Text)
 				return refusal.JSON(), refusal.ContentType()
@@ -130,14 +131,31 @@ func (s *signalsServer) warn(ctx context.Context, q events.SignalRequest, resp f
 	return q.Warn(resp)
 }
 
+// parse parses a request that creates or replaces a subscription.
+func (s *signalsServer) parse(c service.Call, body *httpbody.HttpBody, create bool) (events.SignalRequest, error) {
+	q, err := events.ParseSignalRequest(body.GetData(), create)
+	if err == nil && !s.env.Sandbox {
+		err = q.CheckEndpoint()
+	}
+	if err != nil {
+		return q, err
+	}
+	if q.Filter().NeedsUpgrade() && !s.env.Supports(versions.Release10) {
+		return q, errNotUpgraded
+	}
+	header := c.Request().Header
+	q, err = q.ForOrganisation(c.Caller(), header("Nhsd-End-User-Organisation-Ods"), header("Nhsd-End-User-Organisation"))
+	if q.Organisation() != "" {
+		c.Request().OnBehalfOf(q.Organisation())
+	}
+	return q, err
+}
+
 // SubscribeSignals implements vertebrav1.EventSignalsServer.
 func (s *signalsServer) SubscribeSignals(ctx context.Context, r *vertebrav1.SubscribeSignalsRequest) (*httpbody.HttpBody, error) {
 	subscribe := service.Operation{Name: "SubscribeSignals", Writes: true, Body: r.GetBody()}
 	return s.serve(ctx, subscribe, subscribers, []string{contentTypeFHIR}, func(ctx context.Context, c service.Call) (fhir.Response, error) {
-		q, err := events.ParseSignalRequest(r.GetBody().GetData(), true)
-		if err == nil && !s.env.Sandbox {
-			err = q.CheckEndpoint()
-		}
+		q, err := s.parse(c, r.GetBody(), true)
 		if err != nil {
 			return fhir.Response{}, err
 		}
@@ -197,10 +215,7 @@ func (s *signalsServer) ReplaceSignals(ctx context.Context, r *vertebrav1.Replac
 		if err := events.CheckSignalsID(r.GetId()); err != nil {
 			return fhir.Response{}, err
 		}
-		q, err := events.ParseSignalRequest(r.GetBody().GetData(), false)
-		if err == nil && !s.env.Sandbox {
-			err = q.CheckEndpoint()
-		}
+		q, err := s.parse(c, r.GetBody(), false)
 		if err != nil {
 			return fhir.Response{}, err
 		}
