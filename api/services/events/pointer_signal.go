@@ -90,15 +90,16 @@ func (f Filter) checkNamesPatients() error {
 }
 
 // ForOrganisation returns the request with the organisation whose grant applies to signals about pointers. ods and
-// extension come from the request's headers, and may be empty. It leaves other requests as they are.
-func (q SignalRequest) ForOrganisation(caller access.Caller, ods, extension string) (SignalRequest, error) {
+// extension come from the request's headers, and may be empty. Unless strict is set, a gateway or the sandbox has
+// checked the scope of the record locator. It leaves other requests as they are.
+func (q SignalRequest) ForOrganisation(caller access.Caller, ods, extension string, strict bool) (SignalRequest, error) {
 	if q.filter.Type != PointerSignal {
 		return q, nil
 	}
 	if err := q.filter.checkNamesPatients(); err != nil {
 		return q, err
 	}
-	if !(access.Rule{APIs: service.PointerAPIs()}).CoversAPI(caller) {
+	if strict && !caller.HasAPIScope(service.PointerAPIs()...) {
 		return q, mayNotSeePointers("the token needs the scope of record-locator")
 	}
 	if ods == "" {

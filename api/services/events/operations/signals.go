@@ -143,8 +143,8 @@ func (s *signalsServer) parse(c service.Call, body *httpbody.HttpBody, create bo
 	if q.Filter().NeedsUpgrade() && !s.env.Supports(versions.Release10) {
 		return q, errNotUpgraded
 	}
-	header := c.Request().Header
-	q, err = q.ForOrganisation(c.Caller(), header("Nhsd-End-User-Organisation-Ods"), header("Nhsd-End-User-Organisation"))
+	ods, extension := c.Request().Header("Nhsd-End-User-Organisation-Ods"), c.Request().Header("Nhsd-End-User-Organisation")
+	q, err = q.ForOrganisation(c.Caller(), ods, extension, s.env.Server.Strict())
 	if q.Organisation() != "" {
 		c.Request().OnBehalfOf(q.Organisation())
 	}
