@@ -78,10 +78,15 @@ func TestDeployQueriesFitTheMetrics(t *testing.T) {
 	}
 }
 
-// Two clusters with one job differ only in their namespace, so no query may combine or lose that label.
+// Two clusters with one job differ only in their namespace, so no rule may combine or lose that label. The dashboard
+// selects the instances of one namespace.
 func TestDeployQueriesKeepClustersApart(t *testing.T) {
 	t.Parallel()
-	byJobAlone := regexp.MustCompile(`\(job(\)|, [^n]|, node)|job="\$job"(}|,[^n])`)
+	byJobAlone := regexp.MustCompile(`\(job(\)|, [^n]|, node)|job="\$job"(}|,[^i])`)
+	nodes := gjson.Get(deployFile(t, "dashboard.json"), `templating.list.#(name=="instance")`)
+	if !strings.Contains(nodes.Get("query").Str, `namespace="$namespace"`) || nodes.Get("allValue").Exists() {
+		t.Errorf("the dashboard's nodes are not those of one namespace: %s", nodes.Raw)
+	}
 	for _, query := range monitoringQueries(t) {
 		if byJobAlone.MatchString(query) {
 			t.Errorf("%s lacks the namespace", query)
