@@ -47,13 +47,10 @@ func Inspect(fs FS, dir string) (s StoredLog, err error) {
 	return s, nil
 }
 
-// FilesToShip returns the names of the files that are needed to ship the rest of the log. If set, known is the argument
-// for [Log.ShipAgain].
+// FilesToShip returns the names of the files that are needed to ship the rest of the log. known is the argument for
+// [Log.ShipAgain].
 func (s StoredLog) FilesToShip(known uint64) []string {
-	after, names := s.shipped, []string{keyName}
-	if known > 0 {
-		after = min(after, known)
-	}
+	after, names := min(s.shipped, known), []string{keyName}
 	for i, one := range s.segments {
 		if i+1 == len(s.segments) || s.segments[i+1].first > after {
 			names = append(names, segmentName(one.number))

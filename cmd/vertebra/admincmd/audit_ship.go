@@ -70,7 +70,7 @@ func shipAudit(ctx context.Context, o *adminapi.Operator, disk storage.FS, dir s
 		return err
 	}
 	upload, room := node.AuditUpload{Files: map[string][]byte{}}, int64(node.MaxShippedBytes)
-	for _, name := range stored.FilesToShip(anchor.Shipped) {
+	for _, name := range stored.FilesToShip(anchor.KnownShipped()) {
 		file, err := disk.Open(filepath.Join(dir, name))
 		if err != nil {
 			return err

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"time"
 
 	"vertebra/api/framework/txn"
@@ -28,6 +29,15 @@ type Anchor struct {
 	CompleteTo int64  `json:"completeTo,omitempty"`
 	// Recovered is set once the entries that the log lost with its node have been made from their receipts.
 	Recovered bool `json:"recovered,omitempty"`
+}
+
+// KnownShipped returns the sequence number after which the shards may lack entries that the log has marked as shipped.
+// The zero Anchor, for a log that the cluster does not know, gives 0.
+func (a Anchor) KnownShipped() uint64 {
+	if a.Log != "" && a.Shipped == 0 && a.CompleteTo == 0 {
+		return math.MaxUint64 // an earlier release does not say, so the log's own mark counts
+	}
+	return a.Shipped
 }
 
 var anchors = txn.Table[Anchor]{ID: record.AuditLogs}

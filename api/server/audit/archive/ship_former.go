@@ -35,10 +35,8 @@ func ShipFormer(ctx context.Context, c backend.Cluster, o audit.Options, keep ti
 	if err != nil {
 		return o.Name, err
 	}
-	if anchor.Shipped > 0 {
-		if err := log.ShipAgain(anchor.Shipped); err != nil {
-			return o.Name, err
-		}
+	if err := log.ShipAgain(anchor.KnownShipped()); err != nil {
+		return o.Name, err
 	}
 	// The anchor stays as it is, because this may be a copy of the log, and the original must still verify.
 	s := &Shipper{Cluster: c, Log: log, Keep: keep, Logger: o.Logger}

@@ -11,6 +11,7 @@ import (
 	"vertebra/api/server/audit"
 	"vertebra/api/server/audit/archive"
 	"vertebra/api/server/backend"
+	"vertebra/storage/record"
 )
 
 // withMember is a cluster with one member.
@@ -47,5 +48,38 @@ func TestShippingAFormerLog(t *testing.T) {
 	o.Dir = t.TempDir()
 	if _, err := archive.ShipFormer(t.Context(), over, o, retention); !errors.Is(err, audit.ErrNoLog) {
 		t.Errorf("for an empty directory: %v", err)
+	}
+}
+
+// A restored cluster lacks the entries that were shipped after its backup, whatever the log's own mark says.
+func TestShippingAFormerLogAfterARestore(t *testing.T) {
+	for before := range 3 {
+		// Both clusters get the same writes until the backup.
+		restored, shipped := countingShards()
+		original, backedUp := &apitest.Cluster{Time: restored.Time}, false
+		original.Applied = func(m record.Mutation) error {
+			if backedUp {
+				return nil
+			}
+			_, err := restored.Update(t.Context(), m.Subject, record.RequestID{}, func(record.Reader) (record.Mutation, error) {
+				return m, nil
+			})
+			return err
+		}
+		dir := t.TempDir()
+		s := openShipper(t, original, dir, "n1@ab")
+		for i := range 4 {
+			backedUp = i >= before
+			check(t, s.Log.Append(apitest.AccessAt(time.Now())))
+			must(s.Round(t.Context()))
+		}
+		check(t, s.Log.Close())
+		o := audit.Options{
+			FS: apitest.Files{}, Dir: dir, Random: rand.Reader, Now: time.Now, Logger: slog.New(slog.DiscardHandler),
+		}
+		must(archive.ShipFormer(t.Context(), restored, o, retention))
+		if shipped.Load() != 4 {
+			t.Errorf("with %d entries in the backup, the shards have %d of 4", before, shipped.Load())
+		}
 	}
 }
