@@ -121,11 +121,17 @@ func highestRate(targets Objective, phases []Phase) (highest float64) {
 	return highest
 }
 
-// missedTargets returns the reason for each phase that missed the targets.
+// missedTargets returns the reason for each phase that missed the targets. It leaves out failures, which an assessment
+// reports by themselves.
 func missedTargets(targets Objective, phases ...Phase) (missed []string) {
 	for _, p := range phases {
-		if met, why := targets.Met(p); !met {
-			missed = append(missed, fmt.Sprintf("%s missed %s: %s", p.Name, targets, why))
+		met, why := targets.Met(p)
+		onlyFailures := p.Wrong() > 0 && p.Unsent == 0 && p.Successes() > 0
+		switch slow := targets.exceeded(p); {
+		case slow != "":
+			missed = append(missed, fmt.Sprintf("%s missed %s: %s", p.Name, targets, slow))
+		case !met && !onlyFailures:
+			missed = append(missed, fmt.Sprintf("%s cannot be judged against %s: %s", p.Name, targets, why))
 		}
 	}
 	return missed

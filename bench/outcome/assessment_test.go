@@ -70,6 +70,7 @@ func TestAssessLoadAndTargets(t *testing.T) {
 		{"one slow turn", Settings{Targets: targets}, []Phase{fast, slowTurn}, "", 0},
 		{"one slow step", Settings{Targets: targets, Steps: true}, []Phase{fast, slowStep}, "2/s missed", 0},
 		{"slow writes", Settings{Targets: targets}, []Phase{fast, slowWrites}, "p99 of writes", 0},
+		{"both slow", Settings{Targets: targets}, []Phase{slowTurn, slowWrites}, "); too few requests to measure the p99 of writes", 0},
 		{"no requests", Settings{Targets: targets}, nil, "no request", 0},
 		{"a search", Settings{Targets: targets, Search: true}, []Phase{fast, slowStep}, "", 1},
 		{"a search in vain", Settings{Targets: targets, Search: true}, []Phase{slowStep}, "no rate meets", 0},
@@ -82,6 +83,11 @@ func TestAssessLoadAndTargets(t *testing.T) {
 		if (problems == "") != (c.problem == "") || !strings.Contains(problems, c.problem) || a.HighestRate != c.highest {
 			t.Errorf("%s: problems %q and rate %v, want %q and %v", c.name, problems, a.HighestRate, c.problem, c.highest)
 		}
+	}
+	failing := phase("", 1, KindRead, 1000, time.Millisecond)
+	failing.Operations[0].Errors = map[string]int64{"503": 5}
+	if a := (Run{Settings: Settings{Targets: targets}, Phases: []Phase{failing}}).Assess(); len(a.Problems()) != 1 || a.MissedTargets != nil {
+		t.Errorf("a fast run with failures has the problems %q", a.Problems())
 	}
 	if problems := (Run{Phases: []Phase{fast}, Interruption: "cancelled"}).Assess().Problems(); len(problems) != 1 {
 		t.Errorf("an interrupted run has the problems %q", problems)

@@ -2,6 +2,7 @@ package outcome
 
 import (
 	"fmt"
+	"strings"
 	"time"
 )
 
@@ -22,7 +23,6 @@ const wrongShare = 0.0001
 
 // Met reports whether a phase met both latency limits with no unsent operations and few errors, and if not, why.
 func (a Objective) Met(p Phase) (held bool, why string) {
-	reads, writes := p.Latencies()
 	count, wrong := p.Successes(), p.Wrong()
 	switch {
 	case count == 0:
@@ -33,12 +33,28 @@ func (a Objective) Met(p Phase) (held bool, why string) {
 		return false, fmt.Sprintf("%d failed, %d incorrect", wrong-p.Incorrect(), p.Incorrect())
 	case float64(wrong+p.Retries()) > wrongShare*float64(count): // a retry must not hide a rejection
 		return false, fmt.Sprintf("%d retries", p.Retries())
-	case reads.At(99) > a.Reads:
-		return false, fmt.Sprintf("p99 of reads is over the limit (%s)", reads.Summary())
-	case writes.At(99) > a.Writes:
-		return false, fmt.Sprintf("p99 of writes is over the limit (%s)", writes.Summary())
 	}
-	return true, ""
+	why = a.exceeded(p)
+	return why == "", why
+}
+
+// exceeded describes each latency limit that a phase exceeds, or returns "".
+func (a Objective) exceeded(p Phase) string {
+	var all []string
+	check := func(name string, latency Histogram, limit time.Duration) {
+		switch {
+		case latency.At(99) <= limit:
+		case latency.Supports(99):
+			all = append(all, fmt.Sprintf("p99 of %s is over the limit (%s)", name, latency.Summary()))
+		default:
+			all = append(all, fmt.Sprintf("too few requests to measure the p99 of %s, and the slowest is over the limit (%s)",
+				name, latency.Summary()))
+		}
+	}
+	reads, writes := p.Latencies()
+	check("reads", reads, a.Reads)
+	check("writes", writes, a.Writes)
+	return strings.Join(all, "; ")
 }
 
 // Latencies returns the phase's combined histograms. Searches count as reads.

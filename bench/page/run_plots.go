@@ -138,8 +138,15 @@ func timelinePlots(r outcome.Run) []chart {
 	for _, m := range r.Marks {
 		bands = append(bands, band{m.At, m.Until, m.Text})
 	}
+	seconds := 0 // all plots have one axis of time, so that a fault lines up
+	for _, s := range r.Timeline.Operations {
+		seconds = max(seconds, len(s.Count))
+	}
+	for _, s := range r.Timeline.Servers {
+		seconds = max(seconds, len(s.CPU))
+	}
 	overTime := func(title string, height int, y axis) plot {
-		return plot{title: title, x: axis{label: "seconds"}, y: y, bands: bands, height: height}
+		return plot{title: title, x: axis{label: "seconds", high: float64(seconds)}, y: y, bands: bands, height: height}
 	}
 	completed := overTime("Completed per second", 160, axis{})
 	failed := overTime("Failures per second", 90, axis{})
