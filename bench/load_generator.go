@@ -52,7 +52,7 @@ func (s LoadSettings) Population() Settings {
 func (s LoadSettings) minPeople() int {
 	each := 0
 	if s.Mix.has(opOrder, opRelease, opNotify, opTrack, "summary-upload", opVaccinate, opReadVaccination,
-		opCorrectVaccination, opDeleteVaccination, opNominated, opPoint) {
+		opCorrectVaccination, opDeleteVaccination, opNominated, opPoint, opSupersede) {
 		each = SummaryEvery
 	}
 	if s.Mix.has(opUpdate, opRegisterDeath, opCancelDeath, opConfirm, opRefer, opRevoke, opReferrals, opEncounters,

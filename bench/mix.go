@@ -99,6 +99,8 @@ const (
 	opInbox      = "mailbox-look"
 	opNominated  = "prescription-nominated"
 	opPoint      = "pointer-create"
+	opSupersede  = "pointer-supersede"
+	opInventory  = "pointer-inventory"
 )
 
 // kindOf classifies an operation as a read, a search or a write.
@@ -106,9 +108,9 @@ func kindOf(operation string) outcome.Kind {
 	switch operation {
 	case opCreate, opUpdate, opPut, opOrder, opRelease, opNotify, "summary-upload", opVaccinate, opCorrectVaccination, opDeleteVaccination,
 		opRegisterDeath, opCancelDeath, opConfirm, opRefer, opRevoke, opBook, opCancelBooking, opCollectEvent, opEventDelay,
-		opNominated, opPoint:
+		opNominated, opPoint, opSupersede:
 		return outcome.KindWrite
-	case "pointer-search", opTrack, opVaccinations, opPracticeIssues, opReferrals, opEncounters, opSlots:
+	case "pointer-search", opInventory, opTrack, opVaccinations, opPracticeIssues, opReferrals, opEncounters, opSlots:
 		return outcome.KindSearch
 	}
 	if strings.HasPrefix(operation, "trace-") {
@@ -202,7 +204,7 @@ func (m Mix) has(operations ...string) bool {
 
 // NeedsRecords reports whether people must have pointers and summaries.
 func (m Mix) NeedsRecords() bool {
-	return m.has(opEverything, "pointer-search", "summary-get", "summary-upload", opPoint)
+	return m.has(opEverything, "pointer-search", "summary-get", "summary-upload", opPoint, opSupersede, opInventory)
 }
 
 // NeedsVaccinations reports whether each person must have care.VaccinationsEach.

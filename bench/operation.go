@@ -50,7 +50,7 @@ func operations() map[string]operationFunc {
 		opInbox: (*loadClient).drawInbox, opCreate: (*loadClient).drawCreate,
 		opListMailbox: (*loadClient).drawListMailbox, opCollectEvent: (*loadClient).drawCollectEvent,
 		opEventDelay: (*loadClient).drawEventDelay, opNominated: (*loadClient).drawNominated,
-		opPoint:        (*loadClient).drawPointer,
+		opPoint: (*loadClient).drawPointer, opSupersede: (*loadClient).drawSupersede, opInventory: (*loadClient).drawInventory,
 		"trace-unseen": (*loadClient).drawUnseenTrace, "trace-any-age": Workload{trace: traceAnyAge}.draw,
 	}
 	maps.Copy(all, careOperations())

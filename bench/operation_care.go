@@ -64,6 +64,9 @@ type openResources struct {
 	slots     []care.Slot
 	bookings  int
 	bookingID string
+	// pointer is the last that the client has created, and inventoryQuery continues its inventory.
+	pointer        ownPointer
+	inventoryQuery string
 }
 
 // slotsEach is how many slots a client offers.

@@ -13,7 +13,6 @@ import (
 
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/bench/call"
-	"vertebra/bench/care"
 )
 
 // recordKind selects a request on a patient's records.
@@ -89,21 +88,6 @@ func (m *loadClient) drawRecord(ctx context.Context, kind recordKind) (readReque
 		return readRequest{numbers: []string{r.number}, record: r}, nil
 	}
 	return readRequest{}, errNoSuitablePatient
-}
-
-// drawPointer creates a pointer, whose custodian is the caller's organisation.
-func (m *loadClient) drawPointer(ctx context.Context) (operation, error) {
-	patient, err := m.ownedPatient(ctx, forPrescriptions)
-	if err != nil {
-		return operation{}, err
-	}
-	custodian := recordOrganisation
-	if m.load.settings.Profile != nil {
-		custodian = care.Organisation
-	}
-	body := appendPointer(nil, uuid.NewString(), string(patient.Number), custodian, m.rng.IntN(PointersEach))
-	header := http.Header{"Content-Type": {"application/fhir+json"}}
-	return m.request(call.Request{Method: http.MethodPost, Path: producerPath, Header: header, Body: body}), nil
 }
 
 // check checks a response. It avoids parsing large bodies, which would dominate the client's CPU time.

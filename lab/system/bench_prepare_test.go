@@ -102,6 +102,7 @@ func TestBenchOnAStrictNode(t *testing.T) {
 	for _, workload := range []string{
 		"booking-make", "death-register", "quality-list", "mailbox-look", "summary-upload", "pointer-search",
 		"mailbox-list", "event-delay", "event-collect", "pointer-create", "prescription-nominated",
+		"pointer-supersede", "pointer-inventory",
 		"reads --client grpc", "compare-and-set --client unary", "bulk --client stream --batch 4",
 	} {
 		n.command(t, 0, " 0 failed", n.run+" --measure 1ns --workload "+workload)
