@@ -51,6 +51,7 @@ const lifeMailbox = "A83008GP"
 
 func lifeDrivers() map[record.Table]lifeDriver {
 	all := map[record.Table]lifeDriver{people.MergeListTable: {}, record.DeathRegistrations: {}, record.LegalHolds: {}}
+	all[record.PatientLists] = lifeDriver{} // a membership has no content to follow; see TestListsOfPatients
 	for _, some := range []map[record.Table]lifeDriver{demographicDrivers(), clinicalDrivers(), choiceDrivers()} {
 		maps.Copy(all, some)
 	}

@@ -131,3 +131,6 @@ func AccessStatusOf(rec record.Record) (AccessStatus, error) {
 	a, err := ReadAttributes(rec)
 	return a.AccessStatus, err
 }
+
+// Merge returns the number that a status leads to, and reports whether it is that of a merged number.
+func (s Status) Merge() (into fhir.Number, merged bool) { return s.MergedInto, s.State == Superseded }

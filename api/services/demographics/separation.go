@@ -57,7 +57,8 @@ func (e *separationError) readSurvivor(update func(record.Subject, txn.Func) err
 // not read that survivor's version.
 func (s Seed) checkSeparation(old record.Record) error {
 	from, merged := people.SupersededBy(old)
-	if !merged || s.status.MergedInto == from || s.isSeparating(old) {
+	into, _ := s.Merges()
+	if !merged || into == record.Subject(from) || s.isSeparating(old) {
 		return nil
 	}
 	return &separationError{from: from, version: old.Version}

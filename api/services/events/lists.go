@@ -101,6 +101,8 @@ func tooManyLists(who string) error {
 }
 
 // Add stores the membership, unless it exists. It stores nothing about an erased person.
+//
+// Harmless: the requests that are in flight together may exceed the limit.
 func (m Membership) Add(tx *txn.Tx) error {
 	key := m.Key(m.Number)
 	if tx.Version(key) != 0 {
@@ -133,8 +135,6 @@ func (m Membership) Remove(tx *txn.Tx) error {
 }
 
 // listsOf returns the IDs of the lists that an NHS number is on.
-//
-// Harmless: the requests that are in flight together may exceed the limit.
 func listsOf(r record.Reader, number record.Subject) (ids []string, _ error) {
 	for rec, err := range r.Scan(number, record.PatientLists) {
 		if err != nil {

@@ -40,8 +40,8 @@ type reading struct {
 }
 
 func readingOf(s people.AccessStatus) reading {
-	if s.Status.State == people.Superseded {
-		return reading{Into: s.Status.MergedInto}
+	if into, merged := s.Status.Merge(); merged {
+		return reading{Into: into}
 	}
 	return reading{Security: s.Security, Invalid: s.Status.State == people.Invalidated}
 }

@@ -91,6 +91,9 @@ func (p *Placement) Next(now time.Time) (Step, bool) {
 	return p.inner.Next(now)
 }
 
+// check validates the draft before an ID is reserved for it.
+//
+// Later pass: place looks for a successor again.
 func (p *Placement) check(tx *txn.Tx) (err error) {
 	if err := p.draft.rejectOutdated(tx.Untracked()); err != nil {
 		return err
@@ -151,6 +154,8 @@ func (p *Placement) discard(tx *txn.Tx) error {
 }
 
 // place writes the pointer. The alias.Placement adds the precondition that it is new.
+//
+// Guard: a successor deletes the pointer with this ID, so a view that lacks the successor finds the ID in use.
 func (p *Placement) place(tx *txn.Tx, n alias.Name, attempt alias.Attempt) error {
 	if err := p.draft.rejectOutdated(tx.Untracked()); err != nil {
 		return err

@@ -38,9 +38,6 @@ func (d Draft) successors() wanted {
 }
 
 // hasSuccessor reports whether the draft has a successor under one of the patient's numbers.
-//
-// Harmless: a successor deletes the pointer with the draft's ID, so one that a transaction's scan misses conflicts with
-// that transaction's read of the ID.
 func (d Draft) hasSuccessor(r record.Reader, under record.Subject) (bool, error) {
 	if !d.yields {
 		return false, nil

@@ -3,7 +3,6 @@ package operations
 import (
 	"context"
 	"errors"
-	"net/http"
 	"time"
 
 	"google.golang.org/genproto/googleapis/api/httpbody"
@@ -41,7 +40,7 @@ func (s *signalsServer) serveMembership(ctx context.Context, o service.Operation
 		if !s.env.Supports(versions.Release10) {
 			return fhir.Response{}, errNotUpgraded
 		}
-		return fhir.Response{Status: http.StatusNoContent}, do(ctx, c, m)
+		return fhir.Response{Status: 204}, do(ctx, c, m)
 	})
 }
 
@@ -92,7 +91,7 @@ func (s *signalsServer) CheckList(ctx context.Context, r *vertebrav1.ListMemberR
 	return s.serveMembership(ctx, check, r, func(ctx context.Context, c service.Call, m events.Membership) error {
 		listed, err := listedNumbers(prefetch.With(ctx, &prefetch.Hint{Keys: people.KeysOfEach(m.Key(""))}), c.View, m)
 		if err == nil && len(listed) == 0 {
-			return events.NewSignalError(http.StatusNotFound, "Not found")
+			return events.NewSignalError(404, "Not found")
 		}
 		return err
 	})
