@@ -81,15 +81,27 @@ func (e *ClusterState) voter(of placement.ShardID, node string) (placement.Serve
 	return server, nil
 }
 
+// transferTarget returns the server that a transfer would make a shard's leader, or the reason why it cannot lead.
+func (o *Operator) transferTarget(e *ClusterState, of placement.ShardID, to string) (placement.Server, error) {
+	server, err := e.voter(of, to)
+	if err != nil {
+		return server, err
+	}
+	switch known, _ := e.Node(to); {
+	case known.State == placement.Lost || !o.alive(server):
+		return server, fmt.Errorf("%w, and nothing was changed: %s does not respond", shard.ErrStep, to)
+	case known.State == placement.Draining: // the planner would take the leadership away again
+		return server, refuse("node %s is draining, and is given no leaders: add it first", to)
+	}
+	return server, nil
+}
+
 // TransferLeader transfers a shard's leadership to a voter and pins it there for leaderPinDuration. It cancels
 // any hand-over that the planner has begun.
 func (o *Operator) TransferLeader(ctx context.Context, of placement.ShardID, to string) error {
-	server, err := o.directory.Load().voter(of, to)
+	server, err := o.transferTarget(o.directory.Load(), of, to)
 	if err != nil {
 		return err
-	}
-	if known, _ := o.directory.Load().Node(to); known.State == placement.Lost || !o.alive(server) {
-		return fmt.Errorf("%w, and nothing was changed: %s does not respond", shard.ErrStep, to)
 	}
 	if err := o.pinLeader(ctx, of, to); err != nil { // pin first, or the next plan could undo the transfer
 		return err
