@@ -15,8 +15,26 @@ import (
 // TestPagesInABrowser exercises every page and action in headless Chromium, with axe-core; see
 // testdata/browser/pages.js.
 func TestPagesInABrowser(t *testing.T) {
+	chromium := requireBrowser(t)
+	report := reportOfFailedRun(t)
+	node := startSandbox(t, builtBinary(t), 4, "--patients", "100", "--shards", "4", "--slow-request", "1us")
+	fillForPages(t, node)
+	runBrowserScript(t, "pages.js", "CHROMIUM="+chromium, "CLIENTS="+node.base(), "ADMIN=http://"+node.admin, "REPORT="+report)
+}
+
+// TestAPIPageInABrowser sends every example through the API page's own script; see testdata/browser/api_page.js.
+func TestAPIPageInABrowser(t *testing.T) {
+	chromium := requireBrowser(t)
+	node := startProcess(t, builtBinary(t), "dev")
+	runBrowserScript(t, "api_page.js", "CHROMIUM="+chromium, "CLIENTS="+node.base())
+}
+
+var browserFolder = filepath.Join("testdata", "browser")
+
+// requireBrowser returns the path of Chromium. It skips the test unless the browser's scripts can run.
+func requireBrowser(t *testing.T) string {
+	t.Helper()
 	testenv.RequireLong(t)
-	folder := filepath.Join("testdata", "browser")
 	chromium, err := exec.LookPath("chromium")
 	if err != nil {
 		t.Skip("there is no chromium in PATH")
@@ -24,23 +42,25 @@ func TestPagesInABrowser(t *testing.T) {
 	if _, err := exec.LookPath("node"); err != nil {
 		t.Skip("there is no Node.js in PATH")
 	}
-	if _, err := os.Stat(filepath.Join(folder, "node_modules")); err != nil {
-		t.Skip("playwright-core and axe-core are not installed: npm ci --prefix lab/system/" + folder)
+	if _, err := os.Stat(filepath.Join(browserFolder, "node_modules")); err != nil {
+		t.Skip("playwright-core and axe-core are not installed: npm ci --prefix lab/system/" + browserFolder)
 	}
-	report := reportOfFailedRun(t)
-	node := startSandbox(t, builtBinary(t), 4, "--patients", "100", "--shards", "4", "--slow-request", "1us")
-	fillForPages(t, node)
+	return chromium
+}
+
+// runBrowserScript runs the tests in a script, with further environment variables.
+func runBrowserScript(t *testing.T, name string, env ...string) {
+	t.Helper()
 	ctx := t.Context()
 	if deadline, bounded := t.Deadline(); bounded { // leave time to print the script's output
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithDeadline(ctx, deadline.Add(-20*time.Second))
 		defer cancel()
 	}
-	script := exec.CommandContext(ctx, "node", "--test-reporter", "spec", "pages.js")
+	script := exec.CommandContext(ctx, "node", "--test-reporter", "spec", name)
 	script.Cancel = func() error { return script.Process.Signal(os.Interrupt) } // which closes Chromium too
-	script.Dir, script.WaitDelay = folder, 10*time.Second
-	script.Env = append(os.Environ(), "CHROMIUM="+chromium, "CLIENTS="+node.base(), "ADMIN=http://"+node.admin,
-		"REPORT="+report)
+	script.Dir, script.WaitDelay = browserFolder, 10*time.Second
+	script.Env = append(os.Environ(), env...)
 	out, err := script.CombinedOutput()
 	t.Logf("%s", out)
 	if err != nil {

@@ -206,6 +206,10 @@ func TestPagesOfASandbox(t *testing.T) {
 			"lindqvist":                      {"1 person matches", "Address not shown", "!Secret"},
 			"lindqvist ls1 6ae":              {"No person matches", "!999 500 0032"},
 			"999 500 0009":                   {"No search was made", "check digit"},
+			"99950 00008":                    {"OKAFOR, Margaret", "Ask first"},
+			"m okafor 14 3 62 9995000008":    {"OKAFOR, Margaret", "Ask first"},
+			"john okafor 9995000008":         {"has another name or birth date", "OKAFOR, Margaret", "!Ask first"},
+			"9995000008 15 3 62":             {"has another name or birth date"},
 			"zz99 4qt":                       {"Add a family name"},
 		} {
 			find(t, line).sees(200, want...)

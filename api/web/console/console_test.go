@@ -196,3 +196,38 @@ func TestBackupsMovesAndSplits(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyARealOutageIsCalledOne(t *testing.T) {
+	s := statusOf(t, 2, 0)
+	s.Shards[1].Leader = ""
+	s.Problems = []placement.Problem{{Severity: placement.Outage, Text: "shard 1 has no leader", Shards: []placement.ShardID{1}}}
+	if page := pageOf(t, consoleOf(s), Path); !strings.Contains(page, "Outage: 1 of 3") {
+		t.Error("a shard without a leader is no outage")
+	}
+	s.Moves = []placement.MoveStatus{{Move: placement.Move{Shard: 1, Remove: s.Nodes[2].Server()}}}
+	if page := pageOf(t, consoleOf(s), Path); !strings.Contains(page, "is electing a leader") || strings.Contains(page, "Outage") {
+		t.Error("the election after a move is an outage")
+	}
+	page := pageOf(t, consoleOf(statusOf(t, 2, 2)), nodesPath+"n3")
+	if !strings.Contains(page, "3 of its shards have stopped") || strings.Contains(page, "would stop accepting") {
+		t.Error("the last node's page does not say that its shards have stopped")
+	}
+}
+
+func TestResendingTwiceSendsOnce(t *testing.T) {
+	resends := 0
+	c := New(Config{Admin: http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodPost {
+			resends++
+		}
+	})})
+	for range 2 {
+		r := httptest.NewRequest("POST", lettersPath, strings.NewReader("request=11c46f5f-cdef-4865-94b2-0ee0edcc26da&id=1&id=2"))
+		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+		w := httptest.NewRecorder()
+		c.ServeHTTP(w, r)
+		if page := pageOf(t, c, w.Header().Get("Location")); !strings.Contains(page, "2 deliveries are on their way") || resends != 2 {
+			t.Errorf("%d resends: %s", resends, page)
+		}
+	}
+}

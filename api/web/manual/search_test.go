@@ -139,6 +139,10 @@ func TestSearchFindsEveryPageByItsTitle(t *testing.T) {
 			t.Errorf("%s is not among the first ten results for %q", url, p.title)
 		}
 	}
+	q, _ := x.parseQuery("replace a failed node")
+	if first := x.search(q).Hits[0]; !strings.Contains(first.URL, "RUNBOOK") {
+		t.Errorf("the first result for replacing a node is %s", first.URL)
+	}
 }
 
 func FuzzSearch(f *testing.F) {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode"
 	"unicode/utf8"
 
 	"github.com/tidwall/gjson"
@@ -19,6 +20,8 @@ type findPage struct {
 	Line    string
 	Reading []web.Fact
 	Problem string
+	// Mismatch is set if the line has an NHS number whose patient has another name or birth date.
+	Mismatch bool
 	// Matches agree with all that was typed. Close ones were found by sound, or by a former name.
 	Matches, Close []hit
 	// TooMany is set if an exact search had too many matches, and TooManyClose if a fuzzy search did.
@@ -80,7 +83,7 @@ func (v *view) find(w http.ResponseWriter, r *http.Request) {
 		http.Redirect(w, r, findPath, http.StatusSeeOther)
 	case utf8.RuneCountInString(line) > maxTypedCharacters: // too long for a URL
 		v.pages.Render(w, http.StatusBadRequest, "find", v.page(r, "Find a person", findPath, findPage{Line: line, Problem: t.problem}))
-	case t.number != "":
+	case t.number != "" && t.names == nil && t.births == nil:
 		http.Redirect(w, r, s.seal(personPath, string(t.number)), http.StatusSeeOther)
 	default:
 		http.Redirect(w, r, s.seal(foundPath, line), http.StatusSeeOther)
@@ -91,7 +94,11 @@ func (v *view) find(w http.ResponseWriter, r *http.Request) {
 func (v *view) found(w http.ResponseWriter, r *http.Request, s session, line string) {
 	t := parseSearchLine(line, v.Now())
 	body := findPage{Line: line, Problem: t.problem}
-	if t.problem != "" || t.number != "" {
+	if t.problem == "" && t.number != "" {
+		v.confirmNumber(w, r, s, t, body)
+		return
+	}
+	if t.problem != "" {
 		v.pages.Render(w, http.StatusOK, "find", v.page(r, "Find a person", findPath, body))
 		return
 	}
@@ -140,6 +147,44 @@ func (v *view) found(w http.ResponseWriter, r *http.Request, s session, line str
 	slices.SortStableFunc(body.Matches, func(a, b hit) int { return cmp.Or(cmp.Compare(b.Score, a.Score), cmp.Compare(a.Name(), b.Name())) })
 	body.Reading = t.reading(understood)
 	v.pages.Render(w, http.StatusOK, "find", v.page(r, "Find a person", findPath, body))
+}
+
+// confirmNumber opens the record with a line's NHS number, unless the rest of the line describes somebody else.
+func (v *view) confirmNumber(w http.ResponseWriter, r *http.Request, s session, t searchLine, body findPage) {
+	read, record := v.client(r, s).Do(readPatient(string(t.number))), s.seal(personPath, string(t.number))
+	p := web.Patient{Result: gjson.ParseBytes(read.Body), Now: v.Now()}
+	if !read.OK() || t.describes(p) { // the record's page explains a failure
+		http.Redirect(w, r, record, http.StatusSeeOther)
+		return
+	}
+	h := hit{Patient: p, URL: record}
+	if addresses := p.Current("address"); len(addresses) > 0 {
+		h.Address = web.Address(addresses[0])
+	}
+	body.Mismatch, body.Close = true, []hit{h}
+	v.pages.Render(w, http.StatusOK, "find", v.page(r, "Find a person", findPath, body))
+}
+
+// describes reports whether a patient has the line's birth date, and whether each of its words begins a word of the
+// patient's names.
+func (t searchLine) describes(p web.Patient) bool {
+	born, known := calendar.ParseDay(p.Get("birthDate").Str)
+	if known && t.births != nil && !slices.ContainsFunc(t.births, func(s span) bool { return s.first <= born && born <= s.last }) {
+		return false
+	}
+	words := func(text string) []string {
+		return strings.FieldsFunc(strings.Map(plainRune, text), func(r rune) bool { return !unicode.IsLetter(r) })
+	}
+	var own, typed []string
+	for _, name := range p.Get("name").Array() {
+		own = append(own, words(web.Name(name))...)
+	}
+	if t.names != nil {
+		typed = words(t.names[0].family + " " + strings.Join(t.names[0].given, " "))
+	}
+	return !slices.ContainsFunc(typed, func(word string) bool {
+		return !slices.ContainsFunc(own, func(have string) bool { return strings.HasPrefix(have, word) })
+	})
 }
 
 // search is one request for people.

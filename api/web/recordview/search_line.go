@@ -27,6 +27,7 @@ const (
 
 // searchLine is a parsed search line.
 type searchLine struct {
+	// If set, number identifies the person, and any name or birth date only confirms that.
 	number fhir.Number
 	// names holds the interpretations of the words as a name, most likely first.
 	names []name
@@ -58,7 +59,7 @@ const (
 var (
 	emailPattern    = regexp.MustCompile(`[^ ,;<]+@[^ ,;>]+`)
 	phonePattern    = regexp.MustCompile(`[ ,:](\(?(?:(?:\+|00)44(?:[-( ]*0)?(?:[-(). ]{0,2}\d){10}|(?:\+|00)[1-9](?:[-(). ]{0,2}\d){9,12}|0[1-9](?:[-(). ]{0,2}\d){9}))\b`)
-	numberPattern   = regexp.MustCompile(`\b[1-9]\d{2}[-. ]?\d{3}[-. ]?\d{4}\b`)
+	numberPattern   = regexp.MustCompile(`\b[1-9](?:\d{2}[-. ]?\d{3}[-. ]?\d{4}|\d{4}[- ]\d{5})\b`)
 	postcodePattern = regexp.MustCompile(`\b([a-z]{1,2}\d[a-z\d]?) ?(\d[a-z]{2})\b`)
 	districtPattern = regexp.MustCompile(`\b[a-z]{1,2}\d[a-z\d]?(?: \d)?\b`)
 	genderPattern   = regexp.MustCompile(`[ ,](female|male)[ ,]`)
@@ -119,12 +120,12 @@ func parseSearchLine(line string, now time.Time) (t searchLine) {
 		if t.number, ok = fhir.ReadNumber(strings.ReplaceAll(found[0], ".", "")); !ok {
 			t.problem = "That is not an NHS number: the check digit does not match, so a digit may be wrong or two may be swapped. " +
 				"Compare it with the letter or card, or search by name and birth date."
+			return t
 		}
-		return t
 	}
 	for _, form := range dateForms {
 		if found := take(form.pattern); found != nil {
-			if t.births = readBirth(form.order, found[1:], calendar.DayOf(now)); t.births == nil {
+			if t.births = readBirth(form.order, found[1:], calendar.DayOf(now)); t.births == nil && t.number == "" {
 				t.problem = "“" + found[0] + "” is not a birth date. Write the day first, such as 14 3 1962."
 				return t
 			}
@@ -140,6 +141,7 @@ func parseSearchLine(line string, now time.Time) (t searchLine) {
 		t.gender = found[1]
 	}
 	switch t.names = readNames(text); {
+	case t.number != "":
 	case strings.ContainsFunc(text, unicode.IsDigit):
 		t.problem = "Some of the digits are neither a birth date, a postcode, a phone number nor an NHS number, which has ten."
 	case len(strings.Fields(strings.ReplaceAll(text, ";", ""))) > maxNameWords:

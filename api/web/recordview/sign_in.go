@@ -1,6 +1,7 @@
 package recordview
 
 import (
+	"cmp"
 	"encoding/json"
 	"net/http"
 	"slices"
@@ -18,7 +19,24 @@ type signInForm struct {
 	// Ended is set if the previous token is no longer valid.
 	Ended bool
 	// Roles are those to choose from, once a token turns out to have several.
-	Roles []access.UserRole
+	Roles []roleChoice
+}
+
+// roleChoice describes a role in words.
+type roleChoice struct{ ID, Job, Organisation string }
+
+// jobNames maps the last part of a role's code to words for it. Any other job is shown by that part.
+var jobNames = map[string]string{
+	"R8000": "Clinical practitioner", "R8001": "Nurse", "R8003": "Health professional", access.BackOfficeRole: "Back office",
+}
+
+func (v *view) roleChoices(r *http.Request, roles []access.UserRole) (all []roleChoice) {
+	names := organisationNames{v.client(r, session{}), map[string]string{}}
+	for _, role := range roles {
+		code := role.Code[strings.LastIndexByte(role.Code, ':')+1:]
+		all = append(all, roleChoice{role.ID, cmp.Or(jobNames[code], "Role") + " (" + code + ")", names.of(role.Organisation)})
+	}
+	return all
 }
 
 // clinicianPersona is a sandbox's default user.
@@ -83,7 +101,7 @@ func (v *view) signIn(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if chosen < 0 && len(roles) > 1 {
-		v.askToSignIn(w, r, http.StatusOK, signInForm{Roles: roles})
+		v.askToSignIn(w, r, http.StatusOK, signInForm{Roles: v.roleChoices(r, roles)})
 		return
 	}
 	http.Redirect(w, r, findPath, http.StatusSeeOther)

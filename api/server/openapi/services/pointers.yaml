@@ -47,6 +47,7 @@ schemas:
 examples:
   - name: create-pointer
     summary: The practice holds a crisis plan
+    gives: {A83008-THE-ID: "header:Location"}
     operation: CreatePointer
     as: app
     status: 201
@@ -106,4 +107,4 @@ examples:
   - {name: search-pointers-by-body, summary: About Megan Kenworth, operation: SearchPointersByBody, as: app, bodyOf: search-own-pointers-by-body}
   - {name: count-pointers, summary: About Megan Kenworth, operation: CountPointers, as: app, parameters: *megan}
   - {name: read-pointer, summary: Read the plan's pointer, operation: ReadPointer, as: app, parameters: *plan}
-  - {name: delete-pointer, summary: Delete it, operation: DeletePointer, as: app, parameters: *plan}
+  - {name: delete-pointer, summary: Delete the first pointer, operation: DeletePointer, as: app, parameters: {id: A83008-THE-ID}}

@@ -58,7 +58,7 @@ async function inspect(page, name) {
   for (const [suffix, colorScheme, width] of [["-dark", "dark", 1366], ["-phone", "light", 320], ["", "light", 1366]]) {
     await page.emulateMedia({ colorScheme });
     await page.setViewportSize({ width, height: 850 });
-    const { violations, passes } = await page.evaluate((dark) => window.axe.run({ resultTypes: ["violations"], ...(dark && { runOnly: ["color-contrast"] }) }), colorScheme === "dark");
+    const { violations, passes } = await page.evaluate((dark) => window.axe.run({ iframes: false, resultTypes: ["violations"], ...(dark && { runOnly: ["color-contrast"] }) }), colorScheme === "dark");
     assert.ok(passes.length > 0, "axe-core has looked");
     for (const { id, nodes } of violations) faults.push(`${name}${suffix}: ${id}: ${nodes[0].html.slice(0, 200)}`);
     if (await page.evaluate(() => document.documentElement.scrollWidth > innerWidth)) faults.push(`${name}${suffix} scrolls sideways`);
@@ -196,7 +196,7 @@ test("the full record shows an e-referral, no failed panel and no jargon", async
   await press(page, "open a full record");
   await shows(page, /cardiology, routine, booking reference \d{12}/i, "#referrals");
   assert.deepEqual(await page.locator(".panel :is(.none, .broken), .dose .absent").allTextContents(), []);
-  assert.doesNotMatch(await page.locator("main").innerText(), /pointer|may be incomplete/i);
+  assert.doesNotMatch(await page.locator("main").innerText(), /(?<!-)pointer|may be incomplete/i); // an event's type may have the word
   await inspect(page, "person-example");
 });
 
@@ -236,11 +236,13 @@ test("a clinician opens the care plan, and the patient sees that access", async 
   await shows(page, "LARKSPUR SURGERY (Y12345)", "#details");
   await shows(page, "ASHMERE HOSPITALS NHS TRUST (RR8)", "#pointers");
   await follow(page, "Open the document");
-  await shows(page, "Signs that I am becoming unwell");
-  assert.equal(await page.evaluate(() => origin), "null", "the provider's page does not have the node's origin");
-  await page.goBack();
+  await shows(page, "OKAFOR, Margaret Adaeze", ".band");
+  await shows(page.frameLocator("iframe"), "Signs that I am becoming unwell", "body");
+  assert.equal(await page.frames()[1].evaluate(() => origin), "null", "the provider's page does not have the node's origin");
+  await inspect(page, "document");
+  await follow(page, "Back to the record");
   await press(page, "Sign in as this person");
-  await page.locator("#looked tr", { hasText: "ASHMERE HEALTH CENTRE (A83008)" }).filter({ hasText: "retrieval" }).first().waitFor();
+  await page.locator("#looked tr", { hasText: "ASHMERE HEALTH CENTRE (A83008)" }).filter({ hasText: /documents held elsewhere/i }).first().waitFor();
 });
 
 test("a clinician finds a person by keyboard, reads the record and sees it change", async () => {
@@ -425,11 +427,7 @@ test("the back office merges two duplicates, undoes the merge and reviews what w
   await follow(page, "Back office");
   await press(page, "Open a pair of duplicates");
   await shows(page, "Possible duplicates at Y12345");
-  // Data quality checks an unmerged record about ten seconds later, as it does after a PATCH.
-  for (const deadline = Date.now() + 120_000; await page.locator(".hit", { hasText: "PENNYCOOK" }).count(); await page.reload()) {
-    assert.ok(Date.now() < deadline, "the two are remembered as two people");
-    await new Promise((paced) => setTimeout(paced, 500));
-  }
+  assert.equal(await page.locator(".hit", { hasText: "999 500 0156" }).count(), 0, "the two are remembered as two people");
   await shows(page, /\d+ pairs?$/, "h2");
 });
 
@@ -461,7 +459,39 @@ test("the back office releases an edited text to a new identity", async () => {
   await shows(page, "Your decision was recorded");
 });
 
-// This follows the tests of the access history, because each view of the record adds to that bounded list.
+test("a sign-out clears every tab", async () => {
+  const page = await open(CLIENTS);
+  await press(page, "open a full record");
+  await follow(page, "Open the result");
+  await shows(page, "1 flagged value");
+  const list = await page.context().newPage(), third = await page.context().newPage();
+  await find(list, "okafor");
+  await shows(list, "people match");
+  await third.goto(CLIENTS);
+  await press(third, "Sign out");
+  for (const tab of [page, list]) await shows(tab, "This link is no longer valid");
+});
+
+test("a long list of allergies is complete in the banner, readable, and covers no heading", async () => {
+  const number = "9995000040", substances = ["Penicillin", "Ibuprofen", "Codeine", "Latex", "Peanut", "Wasp venom"];
+  const summary = JSON.parse(readFileSync("../../../../api/web/recordview/example/summary.json", "utf8")
+    .replaceAll("9995000008", number).replaceAll("{{today}}", new Date().toISOString().slice(0, 10)));
+  const composition = summary.entry.find(({ resource }) => resource.resourceType === "Composition").resource;
+  summary.identifier.value = composition.identifier.value = randomUUID();
+  const section = (title, xhtml) => ({ title, text: { status: "generated", div: `<div xmlns="http://www.w3.org/1999/xhtml">${xhtml}</div>` } });
+  composition.section = [section("Risks", "<p>Reacted badly to plasters</p>"), section("Allergies",
+    `<table><tr><th>Causative agent</th><th>Description</th></tr>${substances.map((s) => `<tr><td>${s}</td><td>Rash</td></tr>`).join("")}</table>`)];
+  await call(CLIENTS + "/summary-care-record/FHIR/R4/Bundle", summary, { Authorization: "Bearer " + (await tokenOf("user:clinician")), "Content-Type": "application/fhir+json" });
+  const page = await open(CLIENTS);
+  await find(page, number);
+  await press(page, "They agree");
+  await shows(page, "may mention allergies", ".allergic");
+  assert.deepEqual(await page.locator(".allergic li").allTextContents(), substances.map((s) => `${s} (Rash)`));
+  await inspect(page, "person-allergies");
+  await page.setViewportSize({ width: 320, height: 600 });
+  await shows(page, "Allergies: 6, listed at the top", ".slip");
+});
+
 test("the full record shows a dose, and each jump link reveals a panel with data", async () => {
   const page = await open(CLIENTS);
   await press(page, "open a full record");
@@ -518,7 +548,7 @@ test("a leader is transferred, a node drained and added, a shard split and merge
   await inspect(page, "change");
   const confirm = async (subject) => {
     await page.getByLabel("To confirm, type").fill(subject);
-    await press(page, /now$/);
+    await page.getByRole("button", { name: /now$/ }).dblclick({ delay: 30 });
     await shows(page, /has accepted your change|Nothing was changed|did not confirm the change|would be rejected/);
     assert.match(await page.locator("main").textContent(), /has accepted your change/);
   };
@@ -542,6 +572,7 @@ test("a leader is transferred, a node drained and added, a shard split and merge
   await confirm("n4");
   await shows(page, "is drained: it may be removed");
   await shows(page, "0 moves under way");
+  await shows(page, "It is complete. You can stop it");
 
   await dryRun("Move a replica", { shard: "1", from: "n1", to: "n4" });
   await shows(page, "This would be rejected");
