@@ -66,7 +66,7 @@ func checkRetention(t *testing.T, dir string, player *transcriptPlayer) {
 > Content-Type: application/json
 | {"domain":"dars-0001","type":"nhs-number","values":[%q],"purpose":"research"}
 < 200
-values.# = %d`, number, released))
+values.#(%%"*")#|# = %d`, number, released))
 	}
 	w.expectFor(recordedHeld, `hold "`+recordedHold+`" prevents the erasure`, "erasure", "plan")
 	w.must("audit", "archive", filepath.Join(dir, "archive"))

@@ -11,7 +11,11 @@ schemas:
       type: {type: string, enum: [nhs-number, person-id, local-patient-id, postcode, date-of-birth, date-of-death]}
       values: {type: array, items: {type: string}}
       purpose: {type: string}
-  Values: {type: object, required: [values], properties: {values: {type: array, items: {type: string}}}}
+  Values:
+    type: object
+    required: [values]
+    properties:
+      values: {type: array, items: {type: string, x-nullable: true, description: Null for a patient who has opted out.}}
 examples:
   - name: pseudonymise
     summary: An NHS number
