@@ -66,7 +66,7 @@ func TestLoadStopsOnPermanentError(t *testing.T) {
 		"none to a node with":       {[]string{"--grpc", secure}, "connection"},
 		"the port for HTTP":         {[]string{"--grpc", web.Listener.Addr().String()}, "connection"},
 		"another authority's node":  {[]string{"--grpc", secure, "--certs", others}, "unknown authority"},
-		"a certificate of somebody": {[]string{"--grpc", secure, "--certs", strange}, "connection"},
+		"a certificate of somebody": {[]string{"--grpc", secure, "--certs", strange}, "refused: "}, // the alert races with a write
 		"no node":                   {[]string{"--grpc", freeAddresses(t, 1)[0]}, "connection refused"},
 	} {
 		t.Run(name, func(t *testing.T) {

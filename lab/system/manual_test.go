@@ -16,7 +16,7 @@ func TestManual(t *testing.T) {
 	}
 	for page, wanted := range map[string][]string{
 		"vertebra.1":                {".SH COMMANDS\n", ".BR vertebra\\-serve (1)\n"},
-		"vertebra-load.1":           {".nf\n  vertebra load people.csv \\-\\-dry\\-run\n.fi", `\fB\-\-batch\fR \fIint\fR`, "(default 256)"},
+		"vertebra-load.1":           {".nf\n  vertebra load people.csv \\-\\-dry\\-run \\-\\-grpc 127.0.0.1:9090\n.fi", `\fB\-\-batch\fR \fIint\fR`, "(default 256)"},
 		"vertebra-access-key-new.1": {`\fB\-\-admin\fR`, ".SH EXAMPLES\n", ".BR vertebra\\-access\\-key (1)\n"},
 	} {
 		text, err := os.ReadFile(filepath.Join(dir, page))

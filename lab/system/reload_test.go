@@ -32,7 +32,7 @@ func TestReloadOfAProcess(t *testing.T) {
 	if strings.Contains(node.log.String(), "level=INFO") {
 		t.Fatal(node.log.String())
 	}
-	write("log-level: info\ncopy-rate: 4\nread-leases: true")
+	write("log-level: info\ncopy-rate: 4\nread-leases: false")
 	reload(0, "n1: copy-rate: 32 -> 4\nn1: log-level: error -> info\nn1: waits for a restart: read-leases\n")
 	write("log-level: info\ndecline-leases: true")
 	reload(0, "n1: decline-leases: false -> true\n")

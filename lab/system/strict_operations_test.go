@@ -37,7 +37,7 @@ func startStrictSandbox(t *testing.T) *strictSandbox {
 }
 
 // fixtureOwners lists the personas whose applications the sandbox's fixtures name.
-var fixtureOwners = map[string]bool{"user:clinician": true, "app": true, "app:bulk-dars": true}
+var fixtureOwners = map[string]bool{"user:clinician": true, "app": true, "app:mns": true, "app:bulk-dars": true}
 
 // signIn registers a caller with a persona's rights, if necessary, and returns a token from the token endpoint.
 func (s *strictSandbox) signIn(persona string) string {

@@ -43,9 +43,9 @@ type strictProxy struct {
 	// ahead is the offset of the sandbox's clock.
 	ahead  time.Duration
 	tokens map[string]heldToken
-	// registered is the set of applications. seeded holds the pointer types that a case permits, and granted holds
-	// those together with the permissions from headers.
-	registered map[string]bool
+	// registered describes each application's registration. seeded holds the pointer types that a case permits, and
+	// granted holds those together with the permissions from headers.
+	registered map[string]string
 	seeded     map[string][]string
 	granted    map[string]string
 	signed     int
@@ -72,7 +72,7 @@ func startStrictProxy(t *testing.T) (*strictProxy, *httptest.Server) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := &strictProxy{key: key, tokens: map[string]heldToken{}, registered: map[string]bool{}, seeded: map[string][]string{}, granted: map[string]string{}}
+	p := &strictProxy{key: key, tokens: map[string]heldToken{}, registered: map[string]string{}, seeded: map[string][]string{}, granted: map[string]string{}}
 	p.proxy = &httputil.ReverseProxy{
 		Rewrite: func(r *httputil.ProxyRequest) {
 			r.SetURL(p.target)
@@ -325,12 +325,15 @@ func (p *strictProxy) obtain(c access.Caller, now time.Time) (string, error) {
 		form = url.Values{"grant_type": {string(access.GrantExchange)}, "subject_token_type": {"urn:ietf:params:oauth:token-type:id_token"}}
 	}
 	client.Scopes = &scopes
-	if id := fmt.Sprint(client.APIKey, c.Organisation, scopes); !p.registered[id] {
+	if id := fmt.Sprint(client.APIKey, c.Organisation, scopes); p.registered[client.APIKey] != id {
+		if p.registered[client.APIKey] != "" {
+			clear(p.tokens) // the change ends or narrows the application's tokens
+		}
 		client.AddKeys = []json.RawMessage{p.jwk()}
 		if err := p.operate("applications", client); err != nil {
 			return "", err
 		}
-		p.registered[id] = true
+		p.registered[client.APIKey] = id
 	}
 	p.signed++
 	assertion, err := p.sign(map[string]any{"iss": client.APIKey, "sub": client.APIKey, "aud": p.target.String() + "/oauth2/token",

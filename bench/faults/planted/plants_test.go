@@ -406,7 +406,7 @@ func plants() []plant {
 		},
 		{
 			name:  "a merge leaves the record that stays unrestricted",
-			edits: []edit{{"api/services/demographics/merged.go", "standing.Security.Stricter(s.noted.security), rec.Version+1", "standing.Security, rec.Version+1"}},
+			edits: []edit{{"api/services/demographics/merged.go", "standing.Security.Stricter(s.noted.security), tx.NextVersion", "standing.Security, tx.NextVersion"}},
 		},
 		{
 			name:  "accesses that could not be shipped are given up",
