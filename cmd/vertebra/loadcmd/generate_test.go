@@ -21,11 +21,11 @@ func generate(t *testing.T, args string) (output string, status int) {
 }
 
 func TestGenerateMatchesRelease(t *testing.T) {
-	// The checksums are those of the output of release 0.4.
+	// The checksums are those of the output of release 0.4, and of 0.10 for vaccinations.
 	for args, want := range map[string]string{
 		"--patients 2000": "0c1a3ce3a2ea87a5d2ed63d59438bd34fc73a0ae1725863980f821b239c00853",
 		"--patients 500 --seed 7 --national-density":  "0cfc185a8f048850ff21d742a1843e97a60f95eb71f910c33e48e75e4bd30457",
-		"--patients 200 --benchmark --vaccinations 2": "76cb7dd76cb1bbd292414b54963f60ac2de6e3aba1a91db5543258a8d73019f2",
+		"--patients 200 --benchmark --vaccinations 2": "759e1507c755757f98a27a3c73d2d66fa7de59a1a10d32e7d65a2ed30f5a6691",
 	} {
 		if out, _ := generate(t, args); fmt.Sprintf("%x", sha256.Sum256([]byte(out))) != want {
 			t.Errorf("%s: the output has changed", args)
