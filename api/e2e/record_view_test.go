@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"net/http"
@@ -18,7 +19,8 @@ import (
 // viewedHistory adds GP summaries and merges to the random history of a prescription.
 type viewedHistory struct {
 	*prescriptionModel
-	view http.Handler
+	view   http.Handler
+	cookie string
 	// numbers are the patient's, of which the first merged have been merged, each into the next.
 	numbers       []string
 	merged, facts int
@@ -67,15 +69,42 @@ func (h *viewedHistory) merge() {
 	h.merged++
 }
 
+// oneSession implements recordview.Sessions for a single browser.
+type oneSession struct{ content []byte }
+
+func (s *oneSession) Get(context.Context, string) ([]byte, error) { return s.content, nil }
+
+func (s *oneSession) Delete(ctx context.Context, id string) error { return s.Put(ctx, id, nil) }
+
+func (s *oneSession) Put(_ context.Context, _ string, content []byte) error {
+	s.content = content
+	return nil
+}
+
+// signIn starts a record view, and signs in as a clinician. The form does not accept the rig's tokens, which have a colon.
+func (h *viewedHistory) signIn() {
+	api := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/oauth2/userinfo" {
+			fmt.Fprint(w, `{"sub":"7"}`)
+			return
+		}
+		r.Header.Set("Authorization", "Bearer user:clinician")
+		h.handler.ServeHTTP(w, r)
+	})
+	h.view = recordview.Handler(recordview.Config{API: api, Access: recordview.Strict, Sessions: &oneSession{}, Now: h.now})
+	signedIn := sendTo(h.view, "POST", "/records/sign-in", strings.NewReader("token=clinician"),
+		"Content-Type", "application/x-www-form-urlencoded")
+	h.cookie, _, _ = strings.Cut(signedIn.Header().Get("Set-Cookie"), ";")
+}
+
 // page returns the record view of the patient, with the summary open.
 func (h *viewedHistory) page() string {
-	cookie := "vertebra-session=eyJ0b2tlbiI6InVzZXI6Y2xpbmljaWFuIn0" // {"token":"user:clinician"}
 	path := "/records/"
 	for _, form := range []string{"q=" + prescribed, "ground=agreed"} {
-		path = sendTo(h.view, "POST", path, strings.NewReader(form), "Cookie", cookie,
+		path = sendTo(h.view, "POST", path, strings.NewReader(form), "Cookie", h.cookie,
 			"Content-Type", "application/x-www-form-urlencoded").Header().Get("Location")
 	}
-	page := sendTo(h.view, "GET", path, nil, "Cookie", cookie)
+	page := sendTo(h.view, "GET", path, nil, "Cookie", h.cookie)
 	h.require(page.Code == http.StatusOK, "%s", page.Body)
 	return page.Body.String()
 }
@@ -124,7 +153,7 @@ func TestTheRecordViewAgreesWithThePatientSummary(t *testing.T) {
 		h := &viewedHistory{prescriptionModel: newPrescriptionModel(t, uint64(seed), map[string]int{}),
 			numbers: []string{citizenNumber(1), citizenNumber(2), prescribed}, compared: compared}
 		h.story = append(h.story, fmt.Sprint("seed ", seed))
-		h.view = recordview.Handler(recordview.Config{API: h.handler, Access: recordview.Strict, Now: h.now})
+		h.signIn()
 		for _, n := range []string{citizenNumber(1), citizenNumber(2), citizenNumber(3)} {
 			h.rig.put(t, patientWithLocation(n, "U", "Twitchett"))
 		}
@@ -178,7 +207,7 @@ func (h *viewedHistory) arbitrarySection(titles map[string]string, depth int) st
 func TestNoSectionOfASummaryVanishes(t *testing.T) {
 	t.Parallel()
 	h := &viewedHistory{prescriptionModel: newPrescriptionModel(t, 137, map[string]int{}), compared: map[string]bool{}}
-	h.view = recordview.Handler(recordview.Config{API: h.handler, Access: recordview.Strict, Now: h.now})
+	h.signIn()
 	for range testenv.Size(40, 2000) {
 		titles, sections := map[string]string{}, []string{}
 		for range 1 + h.rng.IntN(3) {

@@ -59,13 +59,14 @@ func statusNote(version *record.Record) string {
 	if len(version.Body) == 0 {
 		return ""
 	}
-	switch access, err := people.AccessStatusOf(*version); {
+	access, err := people.AccessStatusOf(*version)
+	switch into, merged := access.Status.Merge(); {
 	case err != nil:
 		return "The status of this version cannot be read"
 	case access.Status.State == people.Invalidated:
 		return "The NHS number is invalidated"
-	case access.Status.MergedInto != "":
-		return "Merged into " + string(access.Status.MergedInto)
+	case merged:
+		return "Merged into " + string(into)
 	}
 	return ""
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/calendar"
 	"vertebra/api/web"
 )
 
@@ -161,7 +162,7 @@ const maxExamplePairs = 40
 // is born a year and a day earlier. On failure it writes an error page.
 func (o officeRequest) createDuplicates() bool {
 	seed, _ := exampleFiles.ReadFile("example/duplicates.json") // embedded
-	born := time.Date(1978, time.September, 23, 0, 0, 0, 0, time.UTC)
+	born := calendar.Date(1978, time.September, 23)
 	first, second, candidate := exampleDuplicate, exampleOther, 9995090000
 	nextNumber := func() string {
 		for candidate++; ; candidate++ {
@@ -174,7 +175,7 @@ func (o officeRequest) createDuplicates() bool {
 		switch pair := o.previewPair(first, second); {
 		case pair.Status == http.StatusNotFound:
 			body := strings.NewReplacer(exampleDuplicate, first, exampleOther, second,
-				born.Format(time.DateOnly), born.AddDate(-i, 0, -i).Format(time.DateOnly)).Replace(string(seed))
+				born.String(), born.AddYears(-i).AddDays(-i).String()).Replace(string(seed))
 			resp := o.api().Do(web.Request{Method: http.MethodPost, Target: "/sandbox/v1/seed", Body: body})
 			return o.require(resp, "The example could not be created")
 		case !pair.isDecided():

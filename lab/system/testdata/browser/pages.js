@@ -608,15 +608,19 @@ test("a dead letter is sent again", async (t) => {
   await call(ADMIN + "/admin/v1/events/webhook", { criteria: `eventType=${type}`, url: `http://127.0.0.1:${hook.address().port}` });
   await call(CLIENTS + "/multicast-notification-service/events", { id: "1", source: "urn:x", specversion: "1.0", type, time: "2026-12-22T10:00:00Z" },
     { Authorization: "Bearer " + (await tokenOf("app:publisher")), "X-Correlation-ID": randomUUID(), "Content-Type": "application/cloudevents+json" });
-  while (!(await (await fetch(ADMIN + "/admin/v1/events/dead-letters")).json()).letters) await call(CLIENTS + "/sandbox/v1/clock", { advance: "PT1H" });
+  // The back office's notices to a practice without a mailbox are dead letters too.
+  const ofHook = async () => (await (await fetch(ADMIN + "/admin/v1/events/dead-letters")).json()).letters?.find(({ to }) => !to.startsWith("mailbox/"));
+  while (!(await ofHook())) await call(CLIENTS + "/sandbox/v1/clock", { advance: "PT1H" });
 
   const page = await open(ADMIN + "/console/dead-letters");
-  await page.getByText("Send again").click();
+  const letter = page.locator("li", { hasText: (await ofHook()).id });
+  await letter.getByText("Send again").click();
   await inspect(page, "dead-letters");
   taking = true;
   const taken = once(hook, "taken");
-  await press(page, "Send it again now");
-  await shows(page, "0 dead letters");
+  await letter.getByRole("button", { name: "Send it again now" }).dblclick({ delay: 30 });
+  await shows(page, "The delivery is on its way again");
+  assert.equal(await letter.count(), 0);
   await call(CLIENTS + "/sandbox/v1/clock", { advance: "PT1M" });
   await taken;
 });
