@@ -68,6 +68,7 @@ func commandsTried(data, token, file string) map[string]string {
 		"audit archive":         "",
 		"audit export":          "--token-file " + token,
 		"audit person":          "--token-file " + token,
+		"audit ship":            "!--data " + data,
 		"audit user":            "1 --token-file " + token,
 		"audit verify":          "--data " + data,
 		"backup cancel":         "!",
