@@ -143,7 +143,13 @@ func (w *newestWalk) search(ctx context.Context, from, to time.Time, known block
 // read yields the matching entries of blocks, which must be oldest first. It reverses the slice.
 func (w *newestWalk) read(ctx context.Context, blocks []audit.FoundBlock) (since time.Time, err error) {
 	slices.Reverse(blocks)
-	for some := range slices.Chunk(blocks, blocksPerView) {
+	size := blocksPerView
+	if w.question.Paged { // one busy block can fill a page, so a page starts with few
+		size = 1
+	}
+	for ; len(blocks) > 0; size = min(2*size, blocksPerView) {
+		some := blocks[:min(size, len(blocks))]
+		blocks = blocks[len(some):]
 		if since = time.Unix(some[0].Time+1, 0); w.mayEnd(since) {
 			return since, nil
 		}
