@@ -63,6 +63,7 @@ func (w *erasureRig) newFullPatient() *lifeNumber {
 			w.writeRecord(kind, n)
 		}
 	}
+	follower{spine: w.spine, persona: "app:mns"}.list("PUT", "ward", n.number, 204) // lists have no driver
 	return n
 }
 

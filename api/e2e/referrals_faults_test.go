@@ -257,7 +257,7 @@ func TestADeathEndsALongHistoryOfReferrals(t *testing.T) {
 	r.advance(0)
 	r.mail()
 	r.stepped.applied = func(m record.Mutation) {
-		if len(m.Events) > 110 {
+		if len(m.Events) > 2*110 { // each referral and its pointer have one
 			t.Errorf("a mutation has %d events", len(m.Events))
 		}
 	}

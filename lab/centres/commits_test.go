@@ -25,7 +25,7 @@ func commitsOfExamples() map[string]int {
 		"patch-patient": 1, "replace-coverage": 1, "create-patient": 2, "register-birth": 2,
 		// Pointers.
 		"read-pointer": 0, "read-own-pointer": 0, "count-pointers": 0, "search-pointers": 0, "search-pointers-by-body": 0,
-		"search-own-pointers": 0, "search-own-pointers-by-body": 0,
+		"search-own-pointers": 0, "search-own-pointers-by-body": 0, "list-own-pointers": 0,
 		"create-pointer": 1, "upsert-pointer": 2, "update-pointer": 1, "delete-pointer": 2,
 		// Summaries.
 		"find-summary": 0, "get-summary": 0, "upload-summary": 1, "raise-alert": 1, "set-permission": 1,
@@ -38,6 +38,7 @@ func commitsOfExamples() map[string]int {
 		"list-event-types": 0, "list-signals": 0, "read-signals": 0, "read-subscription": 0,
 		"subscribe-signals": 1, "replace-signals": 1, "unsubscribe-signals": 1, "publish-signal": 1,
 		"create-subscription": 1, "delete-subscription": 1, "publish-message": 1,
+		"check-list": 0, "add-to-list": 2, "remove-from-list": 1,
 		// Mailboxes, with a token. The message has two chunks.
 		"handshake": 0, "lookup": 0, "search-workflow": 0, "list-inbox": 0, "count-inbox": 0, "track": 0,
 		"track-local-id": 0, "download": 0, "download-chunk": 0,
