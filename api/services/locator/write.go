@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"net/http"
 	"slices"
 
 	"vertebra/api/fhir"
@@ -67,9 +66,9 @@ func (s *server) preview(caller access.Caller, put *vertebrav1.PutPerson) servic
 			}
 			// The next steps write to other shards, so assume that they succeed.
 			if tx.Version(people.Key(fhir.Number(subject))) == 0 {
-				return fhir.Response{Status: http.StatusCreated}, nil
+				return fhir.Response{Status: 201}, nil
 			}
-			return fhir.Response{Status: http.StatusOK}, nil
+			return fhir.Response{Status: 200}, nil
 		})
 		return string(subject), []*vertebrav1.Record{service.LoadedRecord(kind, fhir.Response{Status: resp.Status})}, err
 	}

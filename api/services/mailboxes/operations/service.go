@@ -45,6 +45,7 @@ func (s *Server) Module() service.Module {
 			Mappings: []service.ErrorMapping{
 				{Name: "mailboxes.Issue", Is: service.Is[*mailboxes.Issue], Issue: toIssue},
 				service.Fault("mailboxes.ErrBadMailbox", mailboxes.ErrBadMailbox),
+				service.Fault("mailboxes.ErrNoMailbox", mailboxes.ErrNoMailbox),
 				service.Fault("mailboxes.ErrBadDraft", mailboxes.ErrBadDraft),
 			},
 		},
