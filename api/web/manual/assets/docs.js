@@ -190,10 +190,13 @@ function operationRows(api, tag) {
   const own = Object.entries(api.paths)
     .flatMap(([path, methods]) => Object.entries(methods).map(([method, operation]) => ({ path, method, operation })))
     .filter(o => o.operation.tags[0] === tag.name).sort((a, b) => order(a) - order(b));
-  const rows = [];
+  const rows = [], offered = new Set(), examplesOf = operation => (operation['x-sandbox'] || []).map(step => step.example);
   for (const { path, method, operation } of own) {
-    // The further paths of an operation have its id and a number: they are named in the one entry.
-    if (/\d$/.test(operation.operationId) && own.some(o => o.operation.operationId === operation.operationId.slice(0, -1))) continue;
+    // The further paths of an operation have its id and a number. They are named in its entry, and have one of their
+    // own only for an example that no other entry has.
+    const first = /\d$/.test(operation.operationId) && own.find(o => o.operation.operationId === operation.operationId.slice(0, -1));
+    if (first && examplesOf(operation).every(name => offered.has(name) || examplesOf(first.operation).includes(name))) continue;
+    examplesOf(operation).forEach(name => offered.add(name));
     const also = own.filter(o => o.path !== path && o.operation.operationId.slice(0, -1) === operation.operationId).map(o => o.path);
     const row = make('details', { class: 'operation', id: operation.operationId },
       make('summary', {}, make('b', { class: method }, method.toUpperCase()), make('span', {}, operation.summary), make('code', {}, path)));
