@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"vertebra/api/fhir"
@@ -246,6 +247,11 @@ func (s *server) follow(ctx context.Context, store service.Store, key record.Key
 		return s.afterNominations(ctx, store, n, f.Nominations)
 	case f.UnmergedFrom == "":
 		return errors.Join(s.afterDeath(ctx, store, n, f.OwnDeath), spreadHolds(ctx, store, n))
+	}
+	// The alerts of the same write change the survivor too. Without an order, its history would depend on a race.
+	alerts := followUps.Key(key.Subject, alertTask+strings.TrimPrefix(key.Rest, unmergeTask))
+	if err := s.follow(ctx, store, alerts); err != nil {
+		return err
 	}
 	return s.afterUnmerge(ctx, store, service.Unmerge{
 		Number: n, From: f.UnmergedFrom, Since: time.UnixMicro(f.MergedAt), Until: time.UnixMicro(written),
