@@ -141,7 +141,7 @@ func counterpartOf(t *testing.T, name string, p parityPatient) (counterpart, boo
 	case "PutPerson DocumentReference":
 		return load("agent of the writer", "PUT", producer, pointerTo("Y05868-"+uuid.NewString(), p.number), "")
 	case "PutPerson Immunization":
-		return load("application", "POST", imms, dose(t, p.number, uuid.NewString()), "")
+		return load("application", "POST", imms, dose(t, p.number, uuid.NewString(), "contained.0.birthDate", `"1980-01-01"`), "")
 	case "PatchPerson": // the HTTP request is a retry, and so gets the same version
 		m := patch(p.number, p.version, uuid.NewString(), []string{"male", "female"}[p.version%2]).GetPatchPerson()
 		return counterpart{
