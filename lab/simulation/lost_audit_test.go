@@ -16,12 +16,10 @@ import (
 	"vertebra/api/server/audit"
 	"vertebra/bench/call"
 	"vertebra/cluster"
-	"vertebra/lab/testenv"
 )
 
 // A node is lost directly after it has acknowledged changes. Each of them still gets an audit entry.
 func TestEverySurvivingChangeIsAudited(t *testing.T) {
-	testenv.RequireLong(t)
 	remove := func(w *world, m *machine) {
 		w.check(w.others(m)[0].ask(func(ctx context.Context, node *cluster.Node) error {
 			return node.RemoveNode(ctx, m.name, true)

@@ -19,7 +19,6 @@ import (
 // The guide's program follows two patients through a new pointer, a merge, a restriction, an unmerge, lost signals and
 // an invalidation.
 func TestGuideKeepsALocalCopyInStep(t *testing.T) {
-	testenv.RequireLong(t)
 	t.Parallel()
 	node := startProcess(t, builtBinary(t), "dev", "--patients", "10", "--nodes", "1")
 	post := func(token, path, body string) string {
