@@ -73,7 +73,7 @@ func (a *Supervisor) ReindexLoop(ctx context.Context) {
 			if version >= j.all.config.composedSince() && !j.IsReindexed(ctx) {
 				failed = errors.Join(failed, j.Reindex(ctx))
 			}
-			complete = complete && failed == nil
+			complete = complete && failed == nil && len(due) == len(a.config.Backfills)
 			if failed != nil && !errors.Is(failed, errLeaderChanged) && ctx.Err() == nil {
 				a.Host.Log.Warn("reindex or backfill failed; will retry", "shard", r.ID, "error", failed)
 				next = pacing.Double(wait, reindexPause)
