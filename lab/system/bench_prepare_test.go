@@ -56,7 +56,7 @@ func (n *benchNode) loadOthers(t *testing.T, indexes ...int) {
 	if err := os.WriteFile(filepath.Join(n.dir, "others.ndjson"), lines, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	n.command(t, 0, "", "load DIR/others.ndjson --application loader --certs DIR/certs --grpc "+n.grpc)
+	n.command(t, 0, "", "load DIR/others.ndjson --force --application loader --certs DIR/certs --grpc "+n.grpc)
 }
 
 // recordsOf describes everything that a node behind a gateway holds under the NHS numbers of some patients.

@@ -36,7 +36,7 @@ func newImportCase(t *testing.T, seed uint64) (c importCase) {
 		c.numbers = append(c.numbers, string(g.Number(1000+i)))
 	}
 	families, givens := []string{"Smith", "Smyth", "Okafor"}, []string{"John", "Jon", "Mary"}
-	// With fewer dates a patient could have over ten duplicates, and the order of the checks would choose among them.
+	// With fewer dates most lists of duplicates would be full, and could not be compared.
 	births := []string{"1970-01-02", "1970-02-01", "1975-03-04", "1980-02-29", "1985-06-07", "1985-06-08", "1900-01-01"}
 	postcodes := []string{"LS1 6AE", "M1 1AA"}
 	var first, table, last strings.Builder
@@ -123,6 +123,9 @@ func (c importCase) responses(t *testing.T, node *process) (all []string) {
 	token := gjson.Get(body, "access_token").Str
 	add := func(text string) {
 		text = importDuplicates.ReplaceAllStringFunc(text, func(list string) string {
+			if strings.Count(list, ",") >= 9 { // the order of the checks has chosen these ten among more
+				return `"duplicates":full`
+			}
 			return fmt.Sprint(slices.Sorted(strings.SplitSeq(list, `"`)))
 		})
 		all = append(all, strings.ReplaceAll(importTimes.ReplaceAllString(text, "TIME"), node.http, "HOST"))
