@@ -54,9 +54,20 @@ func TestDryRunChecksAsANodeDoes(t *testing.T) {
 		!strings.Contains(p.out.String(), "would load 1 people") {
 		t.Errorf("status %d\n%s%s", status, p.out.String(), p.err.String())
 	}
+}
+
+// A file that has no patients is a usage error, which names the cause.
+func TestLoadRejectsOtherFiles(t *testing.T) {
+	// Some causes show only at the end of the file. Without a node, the failure to connect might be reported first.
+	fake := &fakeNode{people: map[string]string{}}
+	server, err := fake.start(t.Context(), node.Settings{GRPC: "127.0.0.1:0"}, node.Deps{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = server.Stop(context.Background()) }()
 	for input, wantText := range map[string]string{"PK\x03\x04xl/": "an Excel workbook: save it as CSV", "NHS no,Surname,DOB\n9990000018,A,3/4/1975\n": "--dates dmy", `[{"resourceType":"Encounter"}]`: "is a file of Encounter"} {
 		p := newTestProgram()
-		if status := p.Run(t.Context(), []string{"load", cmdtest.WriteFile(t, input)}); status != cli.ExitUsage || !strings.Contains(p.err.String(), wantText) || strings.Contains(p.err.String(), "load: input") {
+		if status := p.Run(t.Context(), []string{"load", cmdtest.WriteFile(t, input), "--grpc", server.GRPCAddress}); status != cli.ExitUsage || !strings.Contains(p.err.String(), wantText) || strings.Contains(p.err.String(), "load: input") {
 			t.Errorf("%q: status %d, %s", input, status, p.err.String())
 		}
 	}
