@@ -24,6 +24,15 @@ func (t timer) posting() record.Posting {
 	return record.Posting{Field: record.FieldDue, Value: record.DueValue(t.due)}
 }
 
+// after returns the time at which the timer's rule runs: now, but always after the due time. A rule that asks to run
+// again at once then postpones its timer, even if the clock has not moved since the timer was due, or was set back.
+func (t timer) after(now time.Time) time.Time {
+	if now.UnixMicro() > t.due {
+		return now
+	}
+	return time.UnixMicro(t.due + 1).In(now.Location())
+}
+
 // timerRun runs a shard's timers for one term of leadership. It is owned by the loop's goroutine, which only finds timers
 // and never waits for one. They run in other goroutines, which report through done.
 //
@@ -265,7 +274,7 @@ func (j *jobs) commitTimer(ctx context.Context, of timer, rule TimerFunc) error 
 		if err != nil {
 			return record.Mutation{}, err
 		}
-		m, err := rule(v, of.key, j.Replica.Clock.Now())
+		m, err := rule(v, of.key, of.after(j.Replica.Clock.Now()))
 		if err != nil {
 			return record.Mutation{}, err
 		}
