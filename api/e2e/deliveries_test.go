@@ -514,6 +514,11 @@ func TestRefusedSignalsMakeWay(t *testing.T) {
 		w.publishSignal(nth(1), true)
 		w.publishSignal(nth(1), false)
 		wantDead(0, 1, 6)
+		// No other patient's signal shows that the receiver works.
+		for id, patient := range []int{1, 2, 1, 2} {
+			w.publishSignal(nth(patient), id < 2)
+		}
+		wantDead(0, 1, 6, 8, 9)
 		w.checkEnds([]string{hookTarget})
 	})
 }

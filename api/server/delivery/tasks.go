@@ -60,7 +60,7 @@ func (d *Deliverer) Task(v record.Reader, key record.Key, now time.Time) (cluste
 			Accepted: try.taken, Withheld: try.withheld, Failed: try.failed(), Reason: try.why, Delay: try.retryAfter,
 		}
 		if try.taken == 0 && try.why != "" && try.retryAfter == 0 && status.ShouldProbe(now) {
-			sent.Probe = d.probe(ctx, batch, probeCandidates(batch, try.status), status.Failures)
+			sent.Probe = d.probe(ctx, batch, try.status, status.Failures)
 			sent.Superseded = sent.Probe > 0 && samePatient(batch[0], batch[sent.Probe])
 		}
 		if changed := end(try); changed {
@@ -82,31 +82,39 @@ func (d *Deliverer) Task(v record.Reader, key record.Key, now time.Time) (cluste
 func samePatient(a, b events.Notice) bool { return a.Patient() != "" && a.Patient() == b.Patient() }
 
 // probeCandidates returns the positions of the signals that may overtake the first, which has failed with an HTTP status
-// or 0. They are each other patient's first signal. Without one, the same patient's next signal will do, unless the
-// receiver as a whole seems to be unavailable.
-func probeCandidates(batch []events.Notice, status int) (positions []int) {
+// or 0. The others are each other patient's first signal. The successor is the same patient's next signal, which is the
+// last resort, because it ends the first. There is none if the receiver as a whole seems to be unavailable.
+func probeCandidates(batch []events.Notice, status int) (others []int, successor int) {
+	refused := status >= http.StatusBadRequest && status <= http.StatusInternalServerError
 	for i := 1; i < len(batch); i++ {
-		follows := slices.ContainsFunc(batch[:i], func(n events.Notice) bool { return samePatient(n, batch[i]) })
-		if batch[i].Hook != "" && !follows {
-			positions = append(positions, i)
+		switch {
+		case batch[i].Hook == "": // corrupt
+		case !slices.ContainsFunc(batch[:i], func(n events.Notice) bool { return samePatient(n, batch[i]) }):
+			others = append(others, i)
+		case refused && successor == 0 && samePatient(batch[0], batch[i]):
+			successor = i
 		}
 	}
-	refused := status >= http.StatusBadRequest && status <= http.StatusInternalServerError
-	if positions == nil && refused && len(batch) > 1 && batch[1].Hook != "" {
-		return []int{1}
-	}
-	return positions
+	return others, successor
 }
 
-// maxProbes limits the later signals that one attempt tries.
+// maxProbes limits the signals of other patients that one attempt tries.
 const maxProbes = 3
 
-// probe finds out whether a receiver refuses only the first signal. It returns the position of a candidate that was
-// accepted, or 0. The candidates are spread over the batch and change with turn, because several may be refused.
-func (d *Deliverer) probe(ctx context.Context, batch []events.Notice, candidates []int, turn int) int {
-	probes := min(maxProbes, len(candidates))
+// probe finds out whether a receiver refuses only the first signal, which failed with an HTTP status or 0. It returns the
+// position of a later signal that was accepted, or 0.
+func (d *Deliverer) probe(ctx context.Context, batch []events.Notice, status, turn int) int {
+	others, successor := probeCandidates(batch, status)
+	// The chosen signals are spread over the batch and change with turn, because several may be refused.
+	var chosen []int
+	probes := min(maxProbes, len(others))
 	for i := range probes {
-		at := candidates[(turn+i*len(candidates)/probes)%len(candidates)]
+		chosen = append(chosen, others[(turn+i*len(others)/probes)%len(others)])
+	}
+	if successor > 0 {
+		chosen = append(chosen, successor)
+	}
+	for _, at := range chosen {
 		var try hookAttempt
 		if why := d.post(ctx, batch[at], &try); why == "" && !try.failed() {
 			return at

@@ -168,16 +168,24 @@ func TestRetryAfter(t *testing.T) {
 // Each letter of a queue stands for a signal's patient.
 func TestProbesKeepEachPatientsOrder(t *testing.T) {
 	for _, c := range []struct {
-		queue  string
-		status int
-		want   []int
-	}{{"a", 400, nil}, {"aabbca", 503, []int{2, 4}}, {"aaa", 400, []int{1}}, {"aaa", 503, nil}, {"aaa", 0, nil}} {
+		queue     string
+		status    int
+		others    []int
+		successor int
+	}{
+		{"a", 400, nil, 0},
+		{"aabbca", 503, []int{2, 4}, 0},
+		{"aaa", 400, nil, 1},
+		{"abbaa", 400, []int{1}, 3},
+		{"aaa", 503, nil, 0},
+		{"aaa", 0, nil, 0},
+	} {
 		var batch []events.Notice
 		for _, patient := range c.queue {
 			batch = append(batch, events.Notice{Hook: "h", AuditPatients: []string{string(patient)}})
 		}
-		if got := probeCandidates(batch, c.status); !slices.Equal(got, c.want) {
-			t.Errorf("%+v: got %v", c, got)
+		if others, successor := probeCandidates(batch, c.status); !slices.Equal(others, c.others) || successor != c.successor {
+			t.Errorf("%+v: got %v and %d", c, others, successor)
 		}
 	}
 }
