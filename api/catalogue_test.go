@@ -63,6 +63,7 @@ func TestEveryPatientRecordStatesItsLifeEvents(t *testing.T) {
 		record.Mailboxes: true, record.Messages: true, record.Organisations: true, record.PointerPermissions: true,
 		record.RateLimits: true, record.TimeSlots: true, record.ValidationOverrides: true,
 		record.ServiceCapacities: true, record.DirectoryPostcodes: true, record.Retention: true, record.Revocations: true,
+		record.PseudonymKeys: true,
 	}
 	for _, kind := range RestoredKinds() {
 		if (kind.Life == nil) != impersonal[kind.Table] {

@@ -42,9 +42,11 @@ func KeysKey(domain string) record.Key {
 	return domainKeys.Key(record.Subject(record.ControlPrefix+"pseudonyms/"+domain), "")
 }
 
+const directCareRest = "direct-care"
+
 // directCareKey returns the key of the record that exists while a domain is registered for direct care.
 func directCareKey(domain string) record.Key {
-	return domainKeys.Key(KeysKey(domain).Subject, "direct-care")
+	return domainKeys.Key(KeysKey(domain).Subject, directCareRest)
 }
 
 // setDirectCare registers a domain for direct care, or ends that.
