@@ -7,13 +7,6 @@ import (
 	"testing"
 )
 
-// storesUnderInvalidated lists the writes that an invalidated number accepts. A former identity must reject them, or they
-// would never reach the patient's new record. See docs/operations/threat-model.md.
-var storesUnderInvalidated = []string{
-	"Pathology/ReportResult", "Preferences/CreateConsent",
-	"Prescriptions/UpdateStatus", "Summaries/SetPermission",
-}
-
 // A caller who knows a patient's old number must not learn whether it was invalidated for a new identity, as after an
 // adoption, or for a mistake. The former identity still has records of every kind, and the other number has none.
 func TestFormerIdentityRespondsLikeAnyInvalidatedNumber(t *testing.T) {
@@ -24,7 +17,7 @@ func TestFormerIdentityRespondsLikeAnyInvalidatedNumber(t *testing.T) {
 	for _, what := range slices.Sorted(maps.Keys(w.asking)) {
 		r := w.asking[what](w)
 		createsPatient := what == "Demographics/ProcessBirthDetails" // so its second response differs
-		isExempt := strings.HasPrefix(what, "Identity/") || createsPatient || slices.Contains(storesUnderInvalidated, what)
+		isExempt := strings.HasPrefix(what, "Identity/") || createsPatient
 		if strings.Contains(r.path+r.body, w.number) && r.message == nil && !isExempt {
 			asked[what] = r
 		}

@@ -132,7 +132,8 @@ func TestAnInvalidatedNumber(t *testing.T) {
 	t.Parallel()
 	w := newDisclosureRig(t, "U", "9990000034")
 	w.put(t, w.person(`,"pds":{"invalidated":true}`))
-	for _, operation := range []string{"Summaries/UploadSummary", "PointerProducer/CreatePointer", "PointerProducer/UpsertPointer", "Prescriptions/ProcessMessage"} {
+	for _, operation := range []string{"Summaries/UploadSummary", "PointerProducer/CreatePointer", "PointerProducer/UpsertPointer", "Prescriptions/ProcessMessage",
+		"Pathology/ReportResult", "Preferences/CreateConsent", "Prescriptions/UpdateStatus", "Summaries/SetPermission"} {
 		if ok, resp := w.ask(operation, "worker", "HTTP", w.asking[operation](w)); ok || !strings.HasPrefix(resp, "4") {
 			t.Errorf("%s: %s", operation, resp)
 		}

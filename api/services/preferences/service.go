@@ -9,6 +9,7 @@ import (
 	"google.golang.org/genproto/googleapis/api/httpbody"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/issues"
 	"vertebra/api/framework/ordering"
 	"vertebra/api/framework/paging"
 	"vertebra/api/framework/people"
@@ -206,6 +207,9 @@ func (s *server) UpdateConsent(ctx context.Context, r *vertebrav1.UpdateConsentR
 // admit checks that the caller may change a patient's Consent, and redacts the response.
 func (s *server) admit(ctx context.Context, c service.Call, n fhir.Number) error {
 	if err := checkOwn(ctx, c, n); err != nil {
+		return err
+	}
+	if err := service.RejectInvalidated(ctx, s.env.Store, n, issues.InvalidatedResource()); err != nil {
 		return err
 	}
 	person := record.Subject(n)

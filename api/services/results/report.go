@@ -9,6 +9,7 @@ import (
 	"google.golang.org/genproto/googleapis/api/httpbody"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/issues"
 	"vertebra/api/fhir/validate"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/alias"
@@ -96,6 +97,9 @@ func (s *server) report(ctx context.Context, c service.Call, u *upload,
 	p, under, err := u.place(ctx, c.Store().View, c.Caller(), s.findSender)
 	if err != nil {
 		return none, err
+	}
+	if p.Invalidated { // no read would ever show the result
+		return none, issues.InvalidatedResource()
 	}
 	newID, err := alias.NewIDInSlot(s.env.Random, aliasKind, "", under)
 	if err != nil {

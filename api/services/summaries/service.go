@@ -155,6 +155,9 @@ func (s *server) SetPermission(ctx context.Context, r *vertebrav1.SetPermissionR
 		if err != nil {
 			return fhir.Response{}, err
 		}
+		if err := service.RejectInvalidated(ctx, s.env.Store, change.number, permissionNumberUnknown()); err != nil {
+			return fhir.Response{}, err
+		}
 		ctx, request := prefetch.With(ctx, writeHint), c.Request().ID(body.GetData())
 		set := func(tx *txn.Tx) (fhir.Response, error) { return SetPermission(tx, change, request) }
 		if change.to == No {

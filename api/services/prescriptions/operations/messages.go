@@ -11,6 +11,7 @@ import (
 	"google.golang.org/genproto/googleapis/api/httpbody"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/issues"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
@@ -148,6 +149,11 @@ func (p *call) report(ctx context.Context) (fhir.Response, error) {
 	// The entries may span shards, so try them all before storing any. Only a concurrent duplicate can still be
 	// rejected.
 	failed := slices.ContainsFunc(entries, func(e message.UpdateEntry) bool { return e.Err != nil })
+	if !failed {
+		if err := p.rejectInvalidated(ctx, entries); err != nil {
+			return fhir.Response{}, err
+		}
+	}
 	if !failed && len(entries) > 1 {
 		if failed, err = p.update(ctx, p.rules().DryRun(), entries); err != nil {
 			return fhir.Response{}, err
@@ -162,6 +168,22 @@ func (p *call) report(ctx context.Context) (fhir.Response, error) {
 		}
 	}
 	return message.UpdateResponse(entries, p.server.env.Now()), nil
+}
+
+// rejectInvalidated returns an error if an entry names an invalidated number, under which no patient would see it.
+func (p *call) rejectInvalidated(ctx context.Context, entries []message.UpdateEntry) error {
+	checked := map[record.Subject]bool{}
+	for _, entry := range entries {
+		person := entry.Update.Person
+		if checked[person] {
+			continue
+		}
+		checked[person] = true
+		if err := service.RejectInvalidated(ctx, p.store, fhir.Number(person), issues.InvalidatedResource()); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // update applies each entry, and reports whether any was rejected.
