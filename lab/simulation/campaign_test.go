@@ -49,7 +49,9 @@ func runInSubprocess(t *testing.T, p plan, folder string) (r result, cpu time.Du
 	if _, missing := os.Stat(filepath.Join(folder, resultName)); missing == nil {
 		r = readJSON[result](t, filepath.Join(folder, resultName))
 	}
-	if err != nil && len(r.Findings) == 0 {
+	cpu = run.ProcessState.UserTime() + run.ProcessState.SystemTime()
+	r.Starved = len(r.Findings) == 0 && isStarved(string(output), cpu, *patience)
+	if err != nil && len(r.Findings) == 0 && !r.Starved {
 		text := string(output)
 		first, _, _ := strings.Cut(text[max(strings.Index(text, "panic: "), strings.Index(text, "fatal error: "), 0):], "\n")
 		r.Findings = append(r.Findings, finding{"crashed", fmt.Sprintf("%v: %s", err, first)})
@@ -57,7 +59,7 @@ func runInSubprocess(t *testing.T, p plan, folder string) (r result, cpu time.Du
 			t.Error(err)
 		}
 	}
-	return r, run.ProcessState.UserTime() + run.ProcessState.SystemTime()
+	return r, cpu
 }
 
 // matchesFilters reports whether a shape passes the campaign's filter flags.
@@ -76,13 +78,16 @@ func (o planOptions) forNewSeed(seed uint64) planOptions {
 
 // totals accumulates a campaign's results.
 type totals struct {
-	runs, failed            int
+	runs, failed, starved   int
 	simulated, cpu          time.Duration
 	faults, checked, points map[string]int
 }
 
 func (all *totals) add(r result, cpu time.Duration) {
 	all.runs, all.failed = all.runs+1, all.failed+min(len(r.Findings), 1)
+	if r.Starved {
+		all.starved++
+	}
 	all.simulated, all.cpu = all.simulated+r.Simulated, all.cpu+cpu
 	for kind, count := range r.Faults {
 		all.faults[kind] += count
@@ -171,6 +176,9 @@ func TestCampaign(t *testing.T) {
 				r, cpu := runInSubprocess(t, p, filepath.Join(folder, name))
 				mu.Lock()
 				all.add(r, cpu)
+				if r.Starved {
+					fmt.Printf("STARVED: %s had only %v of CPU in %v\n", name, cpu.Round(time.Second), *patience)
+				}
 				if len(r.Findings) > 0 {
 					fmt.Printf("FOUND in %s, after %v of CPU: %.300s\n", filepath.Join(folder, name), all.cpu.Round(time.Second), r.Findings[0])
 					if *recording && strings.HasPrefix(name, newSeedPrefix) {
@@ -194,5 +202,8 @@ func TestCampaign(t *testing.T) {
 	fmt.Print(all.text(time.Since(began)))
 	if all.failed > 0 {
 		t.Errorf("%d runs failed", all.failed)
+	}
+	if all.starved > 0 {
+		t.Errorf("%d runs were starved of CPU time, which says nothing about the code: repeat the campaign on idle cores", all.starved)
 	}
 }

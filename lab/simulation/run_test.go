@@ -56,6 +56,8 @@ type result struct {
 	// Points counts how often each fault point was reached.
 	Points   map[string]int
 	Findings []finding
+	// Starved means that the run had too little CPU time to finish, and so shows nothing.
+	Starved bool
 }
 
 // Clients use every node while machines, disks, links and clocks fail. The responses must satisfy the services'

@@ -66,7 +66,7 @@ func (f finding) String() string { return f.Kind + ": " + f.Detail }
 // today is when simulations begin. The dates in synthetic patients are earlier.
 var today = time.Date(2027, 1, 4, 8, 0, 0, 0, time.UTC)
 
-// stallsFor is how much real time a simulated second may take.
+// stallsFor is how much real time a simulated second may take, unless the process is starved. See isStuck.
 const stallsFor = time.Minute
 
 // inWorld starts the plan's cluster, calls test, and stops the cluster.
@@ -82,8 +82,13 @@ func inWorld(t *testing.T, p plan, log io.Writer, test func(*world)) {
 	watchdog := time.NewTicker(stallsFor)
 	defer watchdog.Stop()
 	go func() {
-		for before := int64(-1); reached.Load() != before; {
-			before = reached.Load()
+		before, cpuBefore := int64(-1), time.Duration(0)
+		for {
+			if now := reached.Load(); now != before {
+				before, cpuBefore = now, cpuTime()
+			} else if isStuck(cpuTime()-cpuBefore, otherBusyGoroutines()) {
+				break
+			}
 			select {
 			case <-watchdog.C:
 			case <-over:
