@@ -62,7 +62,8 @@ type Config struct {
 	// Queries maps an index.Query.Name to the function that reconstructs a query sent by another node.
 	Queries map[string]index.QueryMaker
 	// CopyBytesPerSecond limits the bytes that the node processes for snapshot transfers, backups, splits, backfills and
-	// scrubbing together. 0 means 32 MiB, and a negative value means no limit.
+	// scrubbing together. A negative value means no limit. With 0, transfers use what the links and disks can spare, and
+	// the rest has 32 MiB.
 	CopyBytesPerSecond int64
 	// Profiles holds the search profile of each searchable table.
 	Profiles map[record.Table]*index.Profile
@@ -149,9 +150,6 @@ const (
 	// defaultCacheBytes fits the search records of a few million patients. With a much smaller cache, loading blocks
 	// takes half of the CPU time of a trace.
 	defaultCacheBytes = 1 << 30
-	// defaultCopyBytesPerSecond leaves most of a disk, a gigabit link and two cores to clients. An unthrottled transfer
-	// can raise the p99 read latency twentyfold.
-	defaultCopyBytesPerSecond = 32 << 20
 )
 
 func (c Config) withDefaults() (Config, error) {
@@ -185,9 +183,6 @@ func (c Config) withDefaults() (Config, error) {
 	c.RaftLimits.NodeCacheBytes = int(min(entries, 1<<30))
 	c.RaftLimits.UnappliedBytes = cmp.Or(c.RaftLimits.UnappliedBytes, int(min(entries, 16<<20)))
 	c.RaftLimits.NodeLogBytes = cmp.Or(c.RaftLimits.NodeLogBytes, defaultLogBytes)
-	if c.CopyBytesPerSecond == 0 {
-		c.CopyBytesPerSecond = defaultCopyBytesPerSecond
-	}
 	if err := errors.Join(c.checkProfiles(), c.jobs().CheckBackfills()); err != nil {
 		return c, err
 	}

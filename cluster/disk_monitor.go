@@ -38,6 +38,7 @@ type diskMonitor struct {
 
 	mu                   sync.Mutex // guards the fields below
 	detector             health.SlowDetector
+	baseline             health.Baseline
 	state                health.DiskState
 	freeBytes, usedBytes uint64
 	// spaceFreed is closed and replaced when disk space becomes available.
@@ -84,6 +85,13 @@ func (d *diskMonitor) RecordApply(now time.Time, took time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.detector.Apply.Add(now, took-d.CPUDelay())
+}
+
+// isQueued reports whether the appends since a time have taken much longer than they usually do.
+func (d *diskMonitor) isQueued(now, since time.Time) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.baseline.DiskIsQueued(now, since, &d.detector.Appends)
 }
 
 // recordCoreWait records how long goroutines have recently waited for a core. Only one goroutine may call it.

@@ -45,7 +45,7 @@ func (c counters) load(before counters, cores int) membership.Load {
 func differs(now, published membership.Load) bool {
 	if now.ReadOnly != published.ReadOnly || now.Slow != published.Slow || now.Serving != published.Serving || now.LinkCut != published.LinkCut ||
 		now.ClockAhead != published.ClockAhead || now.ClockBehind != published.ClockBehind || now.Stopping != published.Stopping ||
-		now.Saturated != published.Saturated {
+		now.Saturated != published.Saturated || now.DiskQueued != published.DiskQueued {
 		return true
 	}
 	far := func(a, b, little uint64) bool {

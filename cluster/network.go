@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"vertebra/cluster/background"
+	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
 	"vertebra/cluster/transfer"
 	"vertebra/consensus"
@@ -126,7 +127,8 @@ func newSnapshotSource(host *shard.Host, replicas *replicaSet) *transfer.Source 
 		NewPace:    func() func(context.Context) error { return scheduler.Worker(background.Copy).Pace },
 		WaitToSend: func(ctx context.Context, bytes int) error { return scheduler.WaitToSend(ctx, background.Copy, bytes) },
 		Cores:      scheduler.CopyCores, HasRoom: host.Disk.HasRoom,
-		Idle: shard.CopyStallTimeout, Clock: host.Clock.Base, Logger: host.Log,
+		Limit: placement.RepairsPerSource + 1, // one more for a move or for the control group
+		Idle:  shard.CopyStallTimeout, Clock: host.Clock.Base, Logger: host.Log,
 	})
 }
 

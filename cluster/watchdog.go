@@ -36,6 +36,7 @@ type watchdog struct {
 	disk   *diskMonitor
 	config watchdogConfig
 
+	headroom       headroom
 	handOvers      *prometheus.CounterVec
 	lastHandOver   map[ShardID]time.Time // read only by run
 	slow, stopping atomic.Bool
@@ -52,6 +53,9 @@ type watchdogConfig struct {
 	cores      int
 	coreWait   func() time.Duration // may be nil
 	hasCutLink func() bool
+	checkReady func() error
+	// roundTrip returns the smoothed round trip to a server, and shortestRoundTrip the shortest recent one.
+	roundTrip, shortestRoundTrip func(server string) (time.Duration, bool)
 }
 
 func newWatchdog(table *shard.Table, disk *diskMonitor, config watchdogConfig) *watchdog {
@@ -68,6 +72,7 @@ func newWatchdog(table *shard.Table, disk *diskMonitor, config watchdogConfig) *
 		clock:        table.Host.Clock.Base,
 		disk:         disk,
 		config:       config,
+		headroom:     headroom{host: table.Host, table: table, disk: disk, config: config},
 		handOvers:    handOvers,
 		lastHandOver: map[ShardID]time.Time{},
 	}
@@ -84,6 +89,9 @@ func (w *watchdog) run(ctx context.Context, gossip *membership.Gossip) {
 			sample := w.sample()
 			rates, before = sample.load(before, w.config.cores), sample
 			w.disk.measureSpace()
+			if gossip != nil {
+				w.headroom.measure(now, rates, gossip.Members())
+			}
 		}
 		if w.config.coreWait != nil {
 			w.disk.recordCoreWait(w.config.coreWait())
@@ -93,7 +101,7 @@ func (w *watchdog) run(ctx context.Context, gossip *membership.Gossip) {
 		if load := w.latest(); gossip != nil && publisher.due(now, load) {
 			gossip.SetLoad(load)
 		}
-		w.host.Workers.Scheduler.SetPeersServing(w.peersServing(gossip))
+		w.host.Workers.Scheduler.SetPeersServing(w.peersServing(gossip) && !w.headroom.isUnused)
 		w.shedLeaders(ctx, cause)
 		select {
 		case <-shard.OnTick(w.clock, watchEvery):
@@ -128,6 +136,7 @@ func (w *watchdog) updateLoad(load membership.Load) {
 	load.LinkCut = w.config.hasCutLink()
 	load.Slow = w.isSlow() || load.ClockBehind || load.Stopping || load.LinkCut
 	load.Saturated = w.disk.contention.isSaturated()
+	load.DiskQueued = w.headroom.diskQueued
 	load.ReadOnly = w.disk.IsReadOnly()
 	load.Serving = w.host.Workers.Scheduler.Serving()
 	w.mu.Lock()

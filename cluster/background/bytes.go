@@ -1,6 +1,7 @@
 package background
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"time"
@@ -24,15 +25,16 @@ const (
 	copyRatePerCore = 32 << 20
 )
 
-// SetCopyRate limits the bytes per second of all callers of WaitBytes and WaitToSend together. Zero or less means no
-// limit. The rate protects disks and networks, and therefore also applies to an idle node.
+// SetCopyRate limits the bytes per second of all callers of WaitBytes and WaitToSend together. A negative rate means no
+// limit. With zero, WaitBytes has [BaseCopyRate], and WaitToSend has the rate that [Scheduler.AdaptSendRate] finds. The
+// rates protect disks and networks, and therefore also apply to an idle node.
 func (s *Scheduler) SetCopyRate(bytesPerSecond int64) {
-	s.copies.SetRate(bytesPerSecond)
+	s.copies.SetRate(cmp.Or(bytesPerSecond, BaseCopyRate))
 	s.copyRate.Store(bytesPerSecond)
 }
 
-// CopyRate returns the rate that SetCopyRate has set.
-func (s *Scheduler) CopyRate() int64 { return s.copyRate.Load() }
+// CopyRate returns the rate that now applies to WaitToSend, which is negative if there is no limit.
+func (s *Scheduler) CopyRate() int64 { return cmp.Or(s.copyRate.Load(), s.sends.current()) }
 
 // CopyCores returns the number of cores that a copy may use to reach the copy rate. The share still limits their
 // total.
@@ -40,8 +42,8 @@ func (s *Scheduler) CopyCores() int {
 	if s == nil {
 		return 1
 	}
-	rate := s.copyRate.Load()
-	if rate <= 0 {
+	rate := s.CopyRate()
+	if rate < 0 {
 		return s.cores
 	}
 	return int(min((rate-1)/copyRatePerCore+1, int64(s.cores)))
@@ -50,24 +52,31 @@ func (s *Scheduler) CopyCores() int {
 // WaitBytes waits until both the copy rate and the share allow work on the given number of bytes, but no longer than
 // limit. It returns an error only if ctx has ended.
 func (s *Scheduler) WaitBytes(ctx context.Context, kind Kind, bytes int, limit time.Duration) error {
-	return s.waitBytes(ctx, kind, bytes, byteCost, limit)
+	if s == nil || bytes == 0 {
+		return context.Cause(ctx)
+	}
+	return s.pay(ctx, kind, time.Duration(bytes)*byteCost, s.copies.Reserve(time.Now(), bytes), limit)
 }
 
 // WaitToSend is like WaitBytes, for bytes whose preparation a [Worker] has already paid for.
 func (s *Scheduler) WaitToSend(ctx context.Context, kind Kind, bytes int) error {
-	return s.waitBytes(ctx, kind, bytes, sendCost, NoLimit)
-}
-
-func (s *Scheduler) waitBytes(ctx context.Context, kind Kind, bytes int, costPerByte, limit time.Duration) error {
 	if s == nil || bytes == 0 {
 		return context.Cause(ctx)
 	}
+	reserve := s.copies.Reserve
+	if s.copyRate.Load() == 0 {
+		reserve = s.sends.reserve
+	}
+	return s.pay(ctx, kind, time.Duration(bytes)*sendCost, reserve(time.Now(), bytes), NoLimit)
+}
+
+// pay waits until the share has paid for cost and the given wait for a rate has passed, but no longer than limit.
+func (s *Scheduler) pay(ctx context.Context, kind Kind, cost, wait, limit time.Duration) error {
 	began := time.Now()
-	wait := min(s.copies.Reserve(began, bytes), limit)
-	if err := s.SpendWithin(ctx, kind, time.Duration(bytes)*costPerByte, limit); err != nil {
+	if err := s.SpendWithin(ctx, kind, cost, limit); err != nil {
 		return err
 	}
-	if wait -= time.Since(began); wait >= time.Millisecond {
+	if wait = min(wait, limit) - time.Since(began); wait >= time.Millisecond {
 		pacing.Sleep(ctx, wait)
 	}
 	return context.Cause(ctx)

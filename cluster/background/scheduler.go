@@ -34,7 +34,8 @@ const (
 // It is safe for concurrent use. Work may report to a nil Scheduler, which never makes it wait.
 type Scheduler struct {
 	copies   *pacing.ByteLimiter
-	copyRate atomic.Int64 // the rate of copies, in bytes per second
+	copyRate atomic.Int64 // the argument of SetCopyRate
+	sends    *sendRate
 	cores    int
 	started  time.Time
 	// busyUntil is the time since started at which the node becomes idle, unless another request arrives.
@@ -62,7 +63,12 @@ func (a *account) debt() time.Duration { return a.charged - a.paid }
 // New returns a scheduler for a node with the given number of cores. It has the default share and no copy rate.
 func New(cores int) *Scheduler {
 	now := time.Now()
-	return &Scheduler{copies: pacing.NewByteLimiter(copyBurst, copyDebt), cores: cores, started: now, settled: now, rate: DefaultShare * float64(cores)}
+	s := &Scheduler{
+		copies: pacing.NewByteLimiter(copyBurst, copyDebt), sends: newSendRate(now),
+		cores: cores, started: now, settled: now, rate: DefaultShare * float64(cores),
+	}
+	s.SetCopyRate(-1)
+	return s
 }
 
 // Cores returns the number of cores that the node has. GOMAXPROCS may be higher.
@@ -97,8 +103,8 @@ func (s *Scheduler) Serving() bool {
 	return s != nil && int64(time.Since(s.started)) < s.busyUntil.Load()
 }
 
-// SetPeersServing records whether requests are arriving at other nodes. Those requests depend on this node too: it
-// leads some of their shards, and their nodes must apply whatever its background work writes.
+// SetPeersServing records whether requests that depend on this node are arriving at others. They usually do: it leads
+// some of their shards, and their nodes must apply whatever its background work writes.
 func (s *Scheduler) SetPeersServing(serving bool) { s.peersServing.Store(serving) }
 
 // Pacing reports whether requests are arriving at any node, so that background work is limited to its share.

@@ -31,7 +31,7 @@ func newPublisher(c nodeMeta, t *table) *publisher {
 func (v *publisher) check() error {
 	widest := v.card
 	widest.founding.seen, widest.founding.vote, widest.founding.cluster = ^uint64(0), ^uint64(0), ^uint64(0)
-	widest.node.Load = Load{^uint64(0), ^uint64(0), ^uint64(0), ^uint64(0), ^uint64(0), true, true, true, true, true, true, true, true}
+	widest.node.Load = Load{^uint64(0), ^uint64(0), ^uint64(0), ^uint64(0), ^uint64(0), true, true, true, true, true, true, true, true, true}
 	encoded := widest.encode()
 	if _, err := decodeMeta(encoded); err != nil {
 		return fmt.Errorf("%w: a text over %d bytes", err, maxStringBytes)

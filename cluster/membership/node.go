@@ -56,6 +56,9 @@ type Load struct {
 	LinkCut bool
 	// Saturated is set while busy cores may delay the node's responses. Earlier releases ignore it, and never set it.
 	Saturated bool
+	// DiskQueued is set while the node receives a copy and its disk delays requests, so that the sources slow down.
+	// Earlier releases ignore it, and never set it.
+	DiskQueued bool
 }
 
 // bootstrapState is a node's bootstrap state; see WaitForExpected.
@@ -95,6 +98,7 @@ const (
 	flagLinkCut
 	flagRestoring
 	flagSaturated
+	flagDiskQueued
 )
 
 // encode serialises the metadata. New fields must be appended, since decoders ignore trailing bytes.
@@ -166,6 +170,9 @@ func (l Load) append(b []byte) []byte {
 	}
 	if l.Saturated {
 		flags |= flagSaturated
+	}
+	if l.DiskQueued {
+		flags |= flagDiskQueued
 	}
 	if l.LinkCut {
 		flags |= flagLinkCut
@@ -242,7 +249,7 @@ func (d *decoder) load() (l Load) {
 	l.ReadOnly, l.Slow = flags&flagReadOnly != 0, flags&flagSlow != 0
 	l.Serving, l.Stopping = flags&flagServing != 0, flags&flagStopping != 0
 	l.LinkCut = flags&flagLinkCut != 0
-	l.Saturated = flags&flagSaturated != 0
+	l.Saturated, l.DiskQueued = flags&flagSaturated != 0, flags&flagDiskQueued != 0
 	l.ClockAhead, l.ClockBehind = flags&flagClockAhead != 0, flags&flagClockBehind != 0
 	return l
 }

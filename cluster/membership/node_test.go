@@ -18,7 +18,7 @@ import (
 func drawLoad(t *rapid.T) Load {
 	number := rapid.Uint64()
 	return Load{number.Draw(t, "w"), number.Draw(t, "r"), number.Draw(t, "c"), number.Draw(t, "u"), number.Draw(t, "f"), rapid.Bool().Draw(t, "ro"), rapid.Bool().Draw(t, "slow"),
-		rapid.Bool().Draw(t, "flag"), rapid.Bool().Draw(t, "saturated"),
+		rapid.Bool().Draw(t, "flag"), rapid.Bool().Draw(t, "saturated"), rapid.Bool().Draw(t, "queued"),
 		rapid.Bool().Draw(t, "ahead"), rapid.Bool().Draw(t, "behind"), rapid.Bool().Draw(t, "serving"), rapid.Bool().Draw(t, "stopping")}
 }
 

@@ -62,7 +62,22 @@ func (d *draft) candidates(p Placement, s Shard) []int {
 		}
 		eligible = append(eligible, i)
 	}
-	return d.nearVoters(p, s.ID, d.cheapVoters(p, s, d.steadyVoters(eligible)))
+	return d.nearVoters(p, s.ID, d.cheapVoters(p, s, d.steadyVoters(d.wholeVoters(p, eligible))))
+}
+
+// wholeVoters returns those of the voters whose nodes are not refilling a new disk, or all if there is none. A node that
+// leads nothing can spend its cores on the copies.
+func (d *draft) wholeVoters(p Placement, voters []int) []int {
+	isRefilling := func(i int) bool {
+		self := d.nodes[i].Server()
+		return slices.ContainsFunc(p.Moves, func(m Move) bool {
+			return m.Add == self && m.Remove.Node == self.Node && !m.Abandoned
+		})
+	}
+	if whole := slices.DeleteFunc(slices.Clone(voters), isRefilling); len(whole) > 0 {
+		return whole
+	}
+	return voters
 }
 
 // nearVoters returns those of the voters that are near the shard's writers.

@@ -1,9 +1,14 @@
 package placement
 
+// RepairsPerSource is the number of shards that a repair pulls from each source at once. With Linux's usual send buffer
+// of 4 MiB, one connection carries only 57 MiB/s over a round trip of 70 ms. Further copies also keep a source busy while
+// one is installed or catches up.
+const RepairsPerSource = 3
+
 // moveLimits decides how many moves run at once.
 //
 //   - Each data centre has its own limit, because its copies use its own disks and links.
-//   - A node receives one shard at a time. For a repair, it receives one from each source.
+//   - A node receives one shard at a time. For a repair, it receives RepairsPerSource from each source.
 //   - Only other repairs count against a repair, because a balancing move may take hours.
 //   - A change of the control group never waits. It is quick, and the pending moves to a new node depend on it.
 type moveLimits struct {
@@ -63,8 +68,8 @@ func (l *moveLimits) admit(c change) bool {
 	if d.repairs(c) {
 		pending = l.repairs
 		if copies {
-			perNode = max(perNode, l.sources(c))
-			perCentre = max(perCentre, perNode, l.liveNodesOutside(centre))
+			perNode = max(perNode, RepairsPerSource*l.sources(c))
+			perCentre = max(perCentre, perNode, RepairsPerSource*l.liveNodesOutside(centre))
 		}
 	}
 	centreIsFull := pending.in[centre] >= perCentre

@@ -33,9 +33,9 @@ func TestConcurrentMoves(t *testing.T) {
 		want    map[string]int
 		total   int
 	}{
-		"a repair uses both sources":  {[]string{"a", "b", "c"}, wipe, map[string]int{"n03": 2}, 2},
-		"a repair uses all four":      {[]string{"a", "b", "c", "d", "e"}, wipe, map[string]int{"n03": 4}, 4},
-		"a repair uses its neighbour": {[]string{"a", "b", "b"}, wipe, map[string]int{"n03": 1}, 1},
+		"a repair uses both sources":  {[]string{"a", "b", "c"}, wipe, map[string]int{"n03": 6}, 6},
+		"a repair uses all four":      {[]string{"a", "b", "c", "d", "e"}, wipe, map[string]int{"n03": 12}, 12},
+		"a repair uses its neighbour": {[]string{"a", "b", "b"}, wipe, map[string]int{"n03": 3}, 3},
 		"a drain moves one at a time": {[]string{"a", "b", "c"}, func(w *world) {
 			w.nodes = newNodes("a", "b", "c", "a")
 			w.set("n01", func(n *Node) { n.State = Draining })
@@ -86,4 +86,20 @@ func TestRepairsDoNotDelayTheControlGroup(t *testing.T) {
 	w.settle()
 	w.sound()
 	w.checkDrained()
+}
+
+func TestNodeWithNewDiskLeadsOnlyOnceItIsFull(t *testing.T) {
+	w := newWorld(t, newNodes("a", "b", "c"), newShards(24), Settings{})
+	w.set("n03", func(n *Node) { n.Incarnation = "b" })
+	isOnNewDisk := func(l Leader) bool { return l.Node == "n03" }
+	for quiet := false; !quiet; quiet = w.round() {
+		p := Plan(w.placement, w.nodes, w.settings, w.now).Placement
+		isRefill := func(m Move) bool { return m.Remove.Node == "n03" }
+		if slices.ContainsFunc(p.Moves, isRefill) && slices.ContainsFunc(p.Leaders, isOnNewDisk) {
+			t.Fatalf("the leaders are %v during the moves %+v", p.Leaders, p.Moves)
+		}
+	}
+	if !slices.ContainsFunc(w.placement.Leaders, isOnNewDisk) {
+		t.Errorf("the leaders are %v after the repair", w.placement.Leaders)
+	}
 }

@@ -33,7 +33,7 @@ type Copy struct {
 	Phase CopyPhase `json:"phase"`
 	// Stalled means that the copy has made no progress for so long that the log is no longer retained for it.
 	Stalled bool `json:"stalled,omitempty"`
-	// Bytes is how much of the snapshot's BytesTotal has arrived, before compression.
+	// Bytes is how much of the snapshot's BytesTotal has arrived. Tables count with their size on disk.
 	Bytes      uint64 `json:"bytes"`
 	BytesTotal uint64 `json:"bytesTotal"`
 	// EntriesBehind is the number of log entries that the replica has yet to apply while it catches up.

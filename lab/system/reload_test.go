@@ -33,7 +33,7 @@ func TestReloadOfAProcess(t *testing.T) {
 		t.Fatal(node.log.String())
 	}
 	write("log-level: info\ncopy-rate: 4\nread-leases: false")
-	reload(0, "n1: copy-rate: 32 -> 4\nn1: log-level: error -> info\nn1: waits for a restart: read-leases\n")
+	reload(0, "n1: copy-rate: 0 -> 4\nn1: log-level: error -> info\nn1: waits for a restart: read-leases\n")
 	write("log-level: info\ndecline-leases: true")
 	reload(0, "n1: decline-leases: false -> true\n")
 	p := newTestProgram()

@@ -218,7 +218,7 @@ func (s *Settings) checkCommon(f *cli.SettingErrors) {
 	f.Check(s.AuditRetention >= time.Hour, "audit-retention", "%v is less than 1h", s.AuditRetention)
 	f.Check(s.SlowRequest >= 0, "slow-request", "%v is negative", s.SlowRequest)
 	f.Check(s.BulkShare >= 0.01 && s.BulkShare <= 1, "bulk-share", "%v is not between 0.01 and 1", s.BulkShare)
-	f.Check(s.CopyRate >= 1 && s.CopyRate <= 1<<20, "copy-rate", "%d is not between 1 and 1048576", s.CopyRate)
+	f.Check(s.CopyRate >= 0 && s.CopyRate <= 1<<20, "copy-rate", "%d is not between 0 and 1048576", s.CopyRate)
 	_, badMemory := machine.ParseMemory(s.Memory)
 	f.Check(badMemory == nil, "memory", "%v", badMemory)
 	f.Check(s.AuditLocal >= 0, "audit-local", "%v is negative", s.AuditLocal)

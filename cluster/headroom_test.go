@@ -1,0 +1,78 @@
+package cluster_test
+
+import (
+	"context"
+	"sync"
+	"testing"
+	"time"
+
+	"vertebra/cluster"
+	"vertebra/cluster/background"
+	. "vertebra/cluster/clustertest"
+	"vertebra/consensus/pacing"
+	"vertebra/lab/simnet"
+)
+
+// repeatUntilCleanup calls step on another goroutine until the test ends.
+func repeatUntilCleanup(t *testing.T, step func(context.Context)) {
+	var running sync.WaitGroup
+	running.Go(func() {
+		for t.Context().Err() == nil {
+			step(t.Context())
+		}
+	})
+	t.Cleanup(running.Wait)
+}
+
+func TestCopiesSlowDownWhileALinkHasAQueue(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
+		nodes := StartCluster(t, 3, onOwnHost(t, 1))
+		Settle(t, nodes[0])
+		scheduler := nodes[0].Scheduler()
+		repeatUntilCleanup(t, func(ctx context.Context) {
+			_ = scheduler.WaitToSend(ctx, background.Copy, 8<<20) // fails only when the test ends
+		})
+		Pause(t, 10*time.Second)
+		if rate := scheduler.CopyRate(); rate < 4*background.BaseCopyRate {
+			t.Errorf("the rate is %d MiB/s on idle links", rate>>20)
+		}
+		degrade(t, nodes[0], nodes[2], simnet.Conditions{Delay: 20 * time.Millisecond})
+		Pause(t, 10*time.Second)
+		if rate := scheduler.CopyRate(); rate != background.BaseCopyRate {
+			t.Errorf("the rate is %d MiB/s although a link has a queue", rate>>20)
+		}
+	})
+}
+
+func TestNodeUsesAllCoresUntilItIsReady(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
+		nodes := StartCluster(t, 3, CompactOften)
+		Populate(t, nodes[0], 200)
+		Settle(t, nodes[0])
+		CloseNode(t, nodes[2])
+		repeatUntilCleanup(t, func(ctx context.Context) {
+			nodes[0].Scheduler().NoteRequest()
+			pacing.Sleep(ctx, 100*time.Millisecond)
+		})
+		setRate := func(sources []*cluster.Node, bytesPerSecond int64) {
+			for _, n := range sources {
+				n.SetCopyRate(bytesPerSecond)
+			}
+		}
+		setRate(nodes[:2], 1<<10)
+		n := StartJoining(t, nodes[0], NetworkConfig(t, t.TempDir(), "n3", CompactOften))
+		Pause(t, 5*time.Second)
+		if n.CheckReady() == nil || !nodes[1].Scheduler().Pacing() {
+			t.Fatal("the copies have ended, or no requests arrive, so nothing is tested")
+		}
+		if n.Scheduler().Pacing() {
+			t.Error("a node that is not ready keeps to its share")
+		}
+		setRate(nodes[:2], 0)
+		Until(t, "the node is ready", func() bool { return n.CheckReady() == nil })
+		Pause(t, 2*time.Second)
+		if !n.Scheduler().Pacing() {
+			t.Error("a node that is ready exceeds its share")
+		}
+	})
+}
