@@ -145,29 +145,40 @@ type Query struct {
 	User   string
 	// From and To are inclusive time bounds. A zero value means no bound.
 	From, To time.Time
-	// Paged asks Archive.Newest for all of the patient's own accesses, and for a result that is complete after a time.
+	// Paged asks Archive.Newest for all of the patient's own accesses, and lets its caller end the page.
 	Paged bool
 }
 
-// Filter returns the entries of b that match q. If q names a patient, other patients are removed from each entry.
+// Filter returns the entries of b that match q.
 func (q *Query) Filter(b *Block) (matches []Record, err error) {
 	for _, l := range b.Lines {
-		if !bytes.Contains(l.entry, []byte(q.Person)) {
-			continue
-		}
-		r, err := l.Record(b.Log)
+		r, ok, err := q.Match(b.Log, l)
 		if err != nil {
 			return nil, err
 		}
-		at := time.UnixMicro(r.Time)
-		if q.Person != "" && !slices.Contains(r.Subjects, q.Person) || q.User != "" && r.UserName() != q.User ||
-			!q.From.IsZero() && at.Before(q.From) || !q.To.IsZero() && at.After(q.To) {
-			continue
+		if ok {
+			matches = append(matches, r)
 		}
-		if q.Person != "" {
-			r.Subjects = []record.Subject{q.Person}
-		}
-		matches = append(matches, r)
 	}
 	return matches, nil
+}
+
+// Match decodes a line of a log if it matches q. If q names a patient, other patients are removed from the entry.
+func (q *Query) Match(log string, l Line) (r Record, ok bool, err error) {
+	at := time.UnixMicro(l.Time)
+	tooEarly, tooLate := !q.From.IsZero() && at.Before(q.From), !q.To.IsZero() && at.After(q.To)
+	if tooEarly || tooLate || !bytes.Contains(l.entry, []byte(q.Person)) {
+		return Record{}, false, nil
+	}
+	if r, err = l.Record(log); err != nil {
+		return Record{}, false, err
+	}
+	otherPerson, otherUser := q.Person != "" && !slices.Contains(r.Subjects, q.Person), q.User != "" && r.UserName() != q.User
+	if otherPerson || otherUser {
+		return Record{}, false, nil
+	}
+	if q.Person != "" {
+		r.Subjects = []record.Subject{q.Person}
+	}
+	return r, true, nil
 }

@@ -62,7 +62,7 @@ func (s *server) readPage(ctx context.Context, v *PersonView, q Query, page pagi
 		} else if ok {
 			add(shown, page.Note)
 		}
-		return !w.More()
+		return !w.EndsBefore(positionOf(r))
 	})
 	if err != nil {
 		return err

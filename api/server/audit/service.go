@@ -48,7 +48,8 @@ type Archive interface {
 	Numbers(ctx context.Context, person record.Subject) ([]record.Subject, error)
 	// Newest yields the entries that match q for each number in turn, newest blocks first, until yield returns false.
 	// If it runs out of time, the results are complete only after since. Otherwise since is zero. If q.Paged is
-	// set, a false from yield counts as running out of time, so yield may be called again.
+	// set, a false from yield means that the page ends before that entry. Newest then yields only entries that are
+	// about as new or newer, and since is just before that entry.
 	Newest(ctx context.Context, q Query, numbers []record.Subject, yield func(*Record) bool) (since time.Time, err error)
 }
 

@@ -34,6 +34,8 @@ type newestWalk struct {
 	until    time.Time
 	stepped  bool // the walk has progressed past the query's upper bound
 	yield    func(*audit.Record) bool
+	// If set, pageEnd is the time before which the caller of a paged walk wants no entry.
+	pageEnd time.Time
 }
 
 // Newest implements audit.Archive.
@@ -56,6 +58,9 @@ func (a *Archive) Newest(ctx context.Context, q audit.Query, numbers []record.Su
 			case err != nil:
 				return since, err
 			}
+			if w.pageEnd.After(left) {
+				left = w.pageEnd
+			}
 			if left.After(since) { // limit the other homes and numbers to the same range
 				since, q.From = left, left
 			}
@@ -64,16 +69,33 @@ func (a *Archive) Newest(ctx context.Context, q audit.Query, numbers []record.Su
 	return since, nil
 }
 
-// visit yields an entry. Once the caller has enough, a paged walk continues to the next point at which it may end.
-func (w *newestWalk) visit(r *audit.Record) error {
-	if w.yield(r) {
-		return nil
+// visit yields the matching entries of some blocks, newest first. A burst of accesses can put many pages into one block,
+// so the entries beyond the end of a page are not decoded.
+func (w *newestWalk) visit(ctx context.Context, found []audit.FoundBlock) error {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	blocks, err := w.reader.readBlocks(ctx, found)
+	if err != nil {
+		return err
 	}
-	if w.question.Paged {
-		w.until = time.Time{}
-		return nil
+	for _, block := range blocks {
+		for _, line := range slices.Backward(block.Lines) {
+			if line.Time < w.pageEnd.UnixMicro() {
+				continue
+			}
+			r, matches, err := w.question.Match(block.Log, line)
+			switch {
+			case err != nil:
+				return err
+			case !matches || w.yield(&r):
+			case !w.question.Paged:
+				return errEnough
+			case line.Time > w.pageEnd.UnixMicro():
+				w.pageEnd = time.UnixMicro(line.Time - 1)
+			}
+		}
 	}
-	return errEnough
+	return nil
 }
 
 func (w *newestWalk) run(ctx context.Context) (since time.Time, err error) {
@@ -112,6 +134,9 @@ func (w *newestWalk) run(ctx context.Context) (since time.Time, err error) {
 func (w *newestWalk) search(ctx context.Context, from, to time.Time, known blockSet) (since time.Time, err error) {
 	to = to.Truncate(time.Second)
 	for span, fits := longestSpan, 0; !to.Before(from); {
+		if to.Unix() < w.pageEnd.Unix() {
+			break
+		}
 		if since = to.Add(time.Second); w.mayEnd(since) {
 			return since, nil
 		}
@@ -147,13 +172,13 @@ func (w *newestWalk) read(ctx context.Context, blocks []audit.FoundBlock) (since
 	if w.question.Paged { // one busy block can fill a page, so a page starts with few
 		size = 1
 	}
-	for ; len(blocks) > 0; size = min(2*size, blocksPerView) {
+	for ; len(blocks) > 0 && blocks[0].Time >= w.pageEnd.Unix(); size = min(2*size, blocksPerView) {
 		some := blocks[:min(size, len(blocks))]
 		blocks = blocks[len(some):]
 		if since = time.Unix(some[0].Time+1, 0); w.mayEnd(since) {
 			return since, nil
 		}
-		if err := w.reader.eachMatch(ctx, &w.question, some, w.visit); err != nil {
+		if err := w.visit(ctx, some); err != nil {
 			return since, err
 		}
 		w.stepped = w.stepped || since.Before(w.newest())
