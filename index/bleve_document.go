@@ -1,7 +1,8 @@
 package index
 
 import (
-	"slices"
+	"encoding/binary"
+	"strings"
 
 	bleve "github.com/blevesearch/bleve_index_api"
 )
@@ -12,69 +13,73 @@ const (
 	termField = "t"
 )
 
+const (
+	// chunkBytes is the space for terms that a converter allocates at once.
+	chunkBytes = 64 << 10
+	// largeMap is a number of terms that few documents exceed.
+	largeMap = 28
+)
+
+// converter makes the documents of one batch, and so of one segment.
+//
+// Bleve wants each document's terms as a map, and visits the documents several times in random order. With a map for
+// each document, most of the time goes to cache misses. A document therefore holds its terms in one string, and each
+// field has one map that is refilled when bleve asks for it. Bleve builds a segment on one goroutine, and has finished
+// with a document's maps before it asks for the next one's.
+type converter struct {
+	// chunk holds the terms of the latest documents side by side, and encoded those of the current one.
+	chunk   strings.Builder
+	encoded []byte
+
+	termMap, idMap bleve.TokenFrequencies
+	// once is the value of every term in the maps, since the index stores no positions.
+	once bleve.TokenFreq
+}
+
+func newConverter() *converter {
+	c := &converter{termMap: bleve.TokenFrequencies{}, idMap: bleve.TokenFrequencies{}}
+	c.once.SetFrequency(1)
+	return c
+}
+
+// document returns bleve's form of a document.
+func (c *converter) document(id string, p *Profile, d Document) *bleveDocument {
+	c.encoded = c.encoded[:0]
+	for f, value := range d.All() {
+		p.termsOfValue(f, value, c.encode)
+	}
+	if c.chunk.Cap()-c.chunk.Len() < len(c.encoded) {
+		c.chunk.Reset()
+		c.chunk.Grow(max(chunkBytes, len(c.encoded)))
+	}
+	start := c.chunk.Len()
+	c.chunk.Write(c.encoded)
+	return &bleveDocument{id: id, terms: c.chunk.String()[start:], converter: c}
+}
+
+func (c *converter) encode(term string) {
+	c.encoded = append(binary.BigEndian.AppendUint16(c.encoded, uint16(len(term))), term...)
+}
+
 // bleveDocument implements bleve's Document with precomputed terms, bypassing the mapping and analysis that would be
 // half the cost of indexing. Only the ID is stored; there are no doc values, positions or norms.
 type bleveDocument struct {
-	id     string
-	fields [2]bleveField
-}
-
-// termCache holds the terms of the values in one batch. Most names and dates occur many times, and their documents share
-// the terms, which bleve only reads.
-type termCache map[profileValue][]sharedTerm
-
-// profileValue is a value of a profile's field.
-type profileValue struct {
-	profile uint8
-	field   Field
-	value   string
-}
-
-type sharedTerm struct {
-	text  string
-	token *bleve.TokenFreq
-}
-
-// frequencies returns a document's distinct terms. The cache retains the document.
-func (c termCache) frequencies(p *Profile, d Document) bleve.TokenFrequencies {
-	all := make([]sharedTerm, 0, 32)
-	for f, value := range d.All() {
-		if slices.ContainsFunc(p.Terms, func(t TermSpec) bool { return t.Field == f }) {
-			all = append(all, c.termsOf(p, f, value)...)
-		}
-	}
-	terms := make(bleve.TokenFrequencies, len(all))
-	for _, t := range all {
-		terms[t.text] = t.token
-	}
-	return terms
-}
-
-func (c termCache) termsOf(p *Profile, f Field, value string) []sharedTerm {
-	key := profileValue{p.Number, f, value}
-	terms, found := c[key]
-	if !found {
-		p.termsOfValue(f, value, func(text string) {
-			token := &bleve.TokenFreq{Term: []byte(text)}
-			token.SetFrequency(1)
-			terms = append(terms, sharedTerm{text, token})
-		})
-		c[key] = terms
-	}
-	return terms
+	id string
+	// terms holds each term after its length in two bytes. Terms may repeat.
+	terms     string
+	converter *converter
 }
 
 // ID implements bleve's Document.
 func (d *bleveDocument) ID() string { return d.id }
 
 // Size implements bleve's Document.
-func (d *bleveDocument) Size() int { return len(d.id) + 64*len(d.fields[0].terms) }
+func (d *bleveDocument) Size() int { return len(d.id) + len(d.terms) }
 
 // VisitFields implements bleve's Document.
 func (d *bleveDocument) VisitFields(visit bleve.FieldVisitor) {
-	for i := range d.fields {
-		visit(&d.fields[i])
-	}
+	visit(bleveTerms{bleveField{d}})
+	visit(bleveIDField{bleveField{d}})
 }
 
 // VisitComposite implements bleve's Document.
@@ -86,12 +91,8 @@ func (d *bleveDocument) HasComposite() bool { return false }
 // NumPlainTextBytes implements bleve's Document.
 func (d *bleveDocument) NumPlainTextBytes() uint64 { return 0 }
 
-// AddIDField implements bleve's Document. The field already exists and needs only its term.
-func (d *bleveDocument) AddIDField() {
-	id := bleve.TokenFreq{Term: d.fields[1].value}
-	id.SetFrequency(1)
-	d.fields[1].terms = bleve.TokenFrequencies{d.id: &id}
-}
+// AddIDField implements bleve's Document. The field already exists.
+func (d *bleveDocument) AddIDField() {}
 
 // StoredFieldsBytes implements bleve's Document.
 func (d *bleveDocument) StoredFieldsBytes() uint64 { return uint64(len(d.id)) }
@@ -99,38 +100,70 @@ func (d *bleveDocument) StoredFieldsBytes() uint64 { return uint64(len(d.id)) }
 // Indexed implements bleve's Document.
 func (d *bleveDocument) Indexed() bool { return true }
 
-// bleveField is one of the two fields of a bleveDocument.
-type bleveField struct {
-	name    string
-	options bleve.FieldIndexingOptions
-	value   []byte
-	terms   bleve.TokenFrequencies
-}
-
-// Name implements bleve's Field.
-func (f *bleveField) Name() string { return f.name }
-
-// Value implements bleve's Field.
-func (f *bleveField) Value() []byte { return f.value }
+// bleveField has the methods of bleve's Field that are the same for both fields of a document.
+type bleveField struct{ document *bleveDocument }
 
 // ArrayPositions implements bleve's Field.
-func (f *bleveField) ArrayPositions() []uint64 { return nil }
+func (bleveField) ArrayPositions() []uint64 { return nil }
 
 // EncodedFieldType implements bleve's Field: text.
-func (f *bleveField) EncodedFieldType() byte { return 't' }
+func (bleveField) EncodedFieldType() byte { return 't' }
 
 // Analyze implements bleve's Field. The terms are precomputed, so it does nothing.
-func (f *bleveField) Analyze() {}
-
-// Options implements bleve's Field.
-func (f *bleveField) Options() bleve.FieldIndexingOptions { return f.options }
+func (bleveField) Analyze() {}
 
 // AnalyzedLength implements bleve's Field. It is constant, which lets bleve inline a single-document posting list in
 // the dictionary.
-func (f *bleveField) AnalyzedLength() int { return 1 }
-
-// AnalyzedTokenFrequencies implements bleve's Field.
-func (f *bleveField) AnalyzedTokenFrequencies() bleve.TokenFrequencies { return f.terms }
+func (bleveField) AnalyzedLength() int { return 1 }
 
 // NumPlainTextBytes implements bleve's Field.
-func (f *bleveField) NumPlainTextBytes() uint64 { return 0 }
+func (bleveField) NumPlainTextBytes() uint64 { return 0 }
+
+// bleveTerms is the field with a document's terms.
+type bleveTerms struct{ bleveField }
+
+// Name implements bleve's Field.
+func (bleveTerms) Name() string { return termField }
+
+// Value implements bleve's Field.
+func (bleveTerms) Value() []byte { return nil }
+
+// Options implements bleve's Field.
+func (bleveTerms) Options() bleve.FieldIndexingOptions { return bleve.IndexField | bleve.SkipFreqNorm }
+
+// AnalyzedTokenFrequencies implements bleve's Field. The result is valid until another document's is requested.
+func (f bleveTerms) AnalyzedTokenFrequencies() bleve.TokenFrequencies {
+	c := f.document.converter
+	if len(c.termMap) > largeMap {
+		c.termMap = bleve.TokenFrequencies{} // a map never shrinks, so clearing and reading it would stay slow
+	}
+	clear(c.termMap)
+	for rest := f.document.terms; rest != ""; {
+		end := 2 + int(rest[0])<<8 + int(rest[1])
+		c.termMap[rest[2:end]] = &c.once
+		rest = rest[end:]
+	}
+	return c.termMap
+}
+
+// bleveIDField is the field with a document's ID.
+type bleveIDField struct{ bleveField }
+
+// Name implements bleve's Field.
+func (bleveIDField) Name() string { return idField }
+
+// Value implements bleve's Field.
+func (f bleveIDField) Value() []byte { return []byte(f.document.id) }
+
+// Options implements bleve's Field.
+func (bleveIDField) Options() bleve.FieldIndexingOptions {
+	return bleve.IndexField | bleve.SkipFreqNorm | bleve.StoreField
+}
+
+// AnalyzedTokenFrequencies implements bleve's Field. The result is valid until another document's is requested.
+func (f bleveIDField) AnalyzedTokenFrequencies() bleve.TokenFrequencies {
+	c := f.document.converter
+	clear(c.idMap)
+	c.idMap[f.document.id] = &c.once
+	return c.idMap
+}

@@ -164,18 +164,15 @@ func (e *Engine) divide(b batch) [][]string {
 
 // convert returns bleve's form of the batch's updates with the given IDs.
 func (e *Engine) convert(b batch, ids []string, work *workTimer) *bleve.Batch {
-	const options = bleve.IndexField | bleve.SkipFreqNorm
-	out, terms := bleve.NewBatch(), termCache{}
+	out, c := bleve.NewBatch(), newConverter()
+	out.IndexOps = make(map[string]bleve.Document, len(ids))
 	for _, id := range ids {
 		u := b.documents[id]
 		if u == nil || len(u.Document) == 0 {
 			out.Delete(id)
 			continue
 		}
-		out.Update(&bleveDocument{id: id, fields: [2]bleveField{
-			{name: termField, options: options, terms: terms.frequencies(e.profiles[u.Profile], u.Document)},
-			{name: idField, options: options | bleve.StoreField, value: []byte(id)},
-		}})
+		out.Update(c.document(id, e.profiles[u.Profile], u.Document))
 		work.step()
 	}
 	return out

@@ -105,12 +105,8 @@ func (e *Engine) rewriteSegment(ctx context.Context, name string) error {
 }
 
 func (e *Engine) addPlaceholder(ctx context.Context) error {
-	const options = bleve.IndexField | bleve.SkipFreqNorm
 	b := bleve.NewBatch()
-	b.Update(&bleveDocument{id: placeholderID, fields: [2]bleveField{
-		{name: termField, options: options},
-		{name: idField, options: options | bleve.StoreField, value: []byte(placeholderID)},
-	}})
+	b.Update(newConverter().document(placeholderID, nil, nil))
 	return e.applyNow(ctx, b)
 }
 

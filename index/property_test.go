@@ -184,10 +184,7 @@ func byTerms(q *Query, documents map[string]Document) map[string]bool {
 	addAutomata(conjunctions)
 	ids := map[string]bool{}
 	for id, d := range documents {
-		terms := map[string]bool{}
-		for term := range (termCache{}).frequencies(q.Profile, d) {
-			terms[term] = true
-		}
+		terms := q.Profile.distinctTerms(d)
 		for _, needed := range conjunctions {
 			meets := !slices.ContainsFunc(needed, func(r requirement) bool {
 				return !r.metBy(terms)

@@ -48,6 +48,15 @@ func (p *Profile) termsOfValue(f Field, value string, add func(string)) {
 	}
 }
 
+// distinctTerms returns the set of a document's terms.
+func (p *Profile) distinctTerms(d Document) map[string]bool {
+	terms := map[string]bool{}
+	for f, value := range d.All() {
+		p.termsOfValue(f, value, func(term string) { terms[term] = true })
+	}
+	return terms
+}
+
 // SameTerms reports whether two documents differ only in fields that have no terms.
 func (p *Profile) SameTerms(a, b Document) bool {
 	var hasTerms [math.MaxUint8 + 1]bool

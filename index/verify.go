@@ -13,7 +13,7 @@ type TermDigest uint64
 // Digest returns the fingerprint that d has when it is indexed correctly.
 func (p *Profile) Digest(d Document) TermDigest {
 	var sum TermDigest
-	for term := range (termCache{}).frequencies(p, d) {
+	for term := range p.distinctTerms(d) {
 		sum += TermDigest(xxhash.Sum64String(term))
 	}
 	return sum

@@ -490,7 +490,7 @@ func (want modelVersion) equal(got record.Record) bool {
 
 func (w world) compareDocument(v *View, k record.Key, want modelVersion, there bool) {
 	var scanned []byte
-	for d, err := range v.Documents(k.Table, k.Slot()) {
+	for d, err := range v.Documents(k.Table, k.Slot(), record.Key{}) {
 		if err != nil {
 			w.Fatal(err)
 		}

@@ -13,12 +13,17 @@ type Document struct {
 }
 
 // Documents yields copies of the search documents of a table's records in one slot. It does not read the records.
-func (v *View) Documents(table record.Table, slot record.Slot) iter.Seq2[Document, error] {
+// If from is set, it starts at that record.
+func (v *View) Documents(table record.Table, slot record.Slot, from record.Key) iter.Seq2[Document, error] {
 	return func(yield func(Document, error) bool) {
 		if !v.bounds.Owns(slot) {
 			return
 		}
-		for kv, err := range v.visible(within(appendSlotTable(nil, slot, record.Documents)), nil) {
+		s := within(appendSlotTable(nil, slot, record.Documents))
+		if from != (record.Key{}) {
+			s.low = appendRecord(nil, documentKey(from))
+		}
+		for kv, err := range v.visible(s, nil) {
 			var d Document
 			if err == nil {
 				d, err = cutKeyAndDocument(kv)
@@ -32,6 +37,18 @@ func (v *View) Documents(table record.Table, slot record.Slot) iter.Seq2[Documen
 			}
 		}
 	}
+}
+
+// SlotRecords yields a table's records in one slot. If from is set, it starts at that record.
+func (v *View) SlotRecords(table record.Table, slot record.Slot, from record.Key) iter.Seq2[record.Record, error] {
+	if !v.bounds.Owns(slot) {
+		return func(func(record.Record, error) bool) {}
+	}
+	s := within(appendSlotTable(nil, slot, table))
+	if from != (record.Key{}) {
+		s.low = appendRecord(nil, from)
+	}
+	return v.cutAll(v.visible(s, nil))
 }
 
 // cutKeyAndDocument decodes a stored document. The content aliases kv, and is empty for a tombstone.

@@ -2,6 +2,7 @@ package background
 
 import (
 	"context"
+	"math"
 	"runtime"
 	"sync"
 	"sync/atomic"
@@ -77,6 +78,16 @@ func (s *Scheduler) Cores() int {
 		return runtime.GOMAXPROCS(0)
 	}
 	return s.cores
+}
+
+// UsableCores returns the number of cores that background work can now keep busy.
+func (s *Scheduler) UsableCores() int {
+	if !s.Pacing() {
+		return s.Cores()
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return min(s.cores, int(math.Ceil(s.rate)))
 }
 
 // SetShare sets the part of the cores that background work gets, which must be positive. It also affects waiting work.

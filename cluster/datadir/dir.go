@@ -1,6 +1,7 @@
 package datadir
 
 import (
+	"context"
 	"path/filepath"
 	"sync/atomic"
 	"time"
@@ -88,6 +89,7 @@ func (d *Dir) Open() (Identity, error) {
 // changed.
 func (d *Dir) StartTasks(changed <-chan struct{}, version func() int) {
 	d.host.Background.Run(func() { // without a scrub, rarely read data could decay on several nodes before it is needed
+		d.awaitIndex(d.host.Background.Ctx)
 		for {
 			d.Scrub(d.host.Background.Ctx)
 			if !pacing.SleepOn(d.host.Background.Ctx, d.host.Clock.Base, scrubEvery) {
@@ -100,6 +102,19 @@ func (d *Dir) StartTasks(changed <-chan struct{}, version func() int) {
 	d.host.Background.Run(func() { d.watchDirectory(d.host.Background.Ctx) })
 	if d.sealed != nil {
 		d.host.Background.Run(func() { d.resealLoop(d.host.Background.Ctx) })
+	}
+}
+
+// maxScrubDelay limits how long the first scrub gives way to a rebuild of the search index.
+const maxScrubDelay = time.Hour
+
+// awaitIndex waits until the node serves every search, or for maxScrubDelay. Searches wait for a rebuild, which a scrub
+// would slow down, and nothing waits for the scrub.
+func (d *Dir) awaitIndex(ctx context.Context) {
+	for range maxScrubDelay / time.Second {
+		if len(d.host.Workers.Indexer.Backlog().Shards) == 0 || !pacing.SleepOn(ctx, d.host.Clock.Base, time.Second) {
+			return
+		}
 	}
 }
 

@@ -398,7 +398,7 @@ func plants() []plant {
 		},
 		{
 			name: "a moved replica does not index its copy", nodes: 4,
-			edits: []edit{{"cluster/shard/indexer/rebuild.go", "\t\tupdates = append(updates, some...)\n", "\t\t_ = some\n"}},
+			edits: []edit{{"cluster/shard/indexer/rebuild.go", "Append(l.updates, position)", "Append(nil, position)"}},
 		},
 		{
 			name: "a copy of the control group is not read anew", nodes: 4,

@@ -30,9 +30,12 @@ import (
 // replica is marked as lagging, and searches avoid its index until the loop catches up.
 //
 // mu is held from reading a batch until it is appended. The engine therefore receives each record's versions in
-// order, even if a split or merge moves the record to another queue.
+// order, even if a split or merge moves the record to another queue. A rebuild reads without mu, so that it does not
+// delay the searches of other shards. It suspends its replica's queue meanwhile, and discards what it has read if the
+// shard's slots have changed.
 type Indexer struct {
 	config Config
+	tables []record.Table // those that have documents, sorted
 	kick   chan struct{}
 
 	mu sync.Mutex
@@ -100,6 +103,8 @@ type Config struct {
 // New returns an Indexer without replicas.
 func New(c Config) *Indexer {
 	x := &Indexer{config: c, kick: make(chan struct{}, 1)}
+	x.tables = slices.AppendSeq(slices.Collect(maps.Keys(c.Profiles)), maps.Keys(c.Recalled.Documents))
+	slices.Sort(x.tables)
 	x.replicas.Store(&map[storage.ShardID]*Replica{})
 	return x
 }
@@ -353,7 +358,7 @@ func (x *Indexer) CatchUp(r *Replica, epoch uint64, view *storage.View) error {
 // caller must hold mu.
 func (x *Indexer) feedBatch(r *Replica, to uint64) (more bool, err error) {
 	from := r.followed.Load()
-	if from >= to || r.paused || r.State.Bounds().MergeTarget != 0 { // a frozen shard's queue passes to the surviving shard
+	if from >= to || r.paused || r.stepping || r.State.Bounds().MergeTarget != 0 { // a frozen shard's queue passes to the surviving shard
 		return false, nil
 	}
 	var updates []index.Update

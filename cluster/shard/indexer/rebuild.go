@@ -3,20 +3,28 @@ package indexer
 import (
 	"context"
 	"errors"
-	"maps"
-	"slices"
+	"sync"
+	"time"
 
-	"vertebra/cluster/shard/candidates"
+	"vertebra/cluster/background"
 	"vertebra/index"
 	"vertebra/storage"
-	"vertebra/storage/record"
 )
 
-// walk tracks the progress of an index rebuild.
-type walk struct {
-	generation uint32
-	next       record.Slot
-	progress
+const (
+	// idleStepRecords is the number of records that a cursor reads in a step while no requests arrive.
+	idleStepRecords = 1024
+	// maxCursors keeps the documents of a step within the third of maxWaiting that the loop leaves free.
+	maxCursors = maxWaiting / 3 / idleStepRecords
+)
+
+// lane is one cursor's part of a step. It advances a copy of the stored cursor, because the step may be discarded.
+type lane struct {
+	view    *storage.View
+	stored  *cursor
+	cursor  cursor
+	updates []index.Update
+	err     error
 }
 
 // rebuild performs one step of reindexing a shard from its records. It reports whether another step can run now.
@@ -39,86 +47,106 @@ func (x *Indexer) rebuild(ctx context.Context, r *Replica) (more bool, err error
 	return true, errors.Join(r.State.SetQueueBaseName(x.config.Engine().Name(), w.generation), x.UpdateSearchable(r))
 }
 
-// walkOn indexes the visible documents of the next few slots, and returns the walk once it is complete. The queue is
-// processed concurrently, so later changes are not missed.
+// walkOn performs one step of a walk, and returns the walk once it is complete. The queue is processed between the
+// steps, so later changes are not missed.
 func (x *Indexer) walkOn(r *Replica) (ended *walk, more bool, err error) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	at, now := r.Visible(), x.config.Clock.Now()
-	if r.paused || r.searchable.Load() || at == 0 || at < r.queuedAfter {
-		return nil, false, nil
-	}
-	view, err := r.State.View(at)
-	if errors.Is(err, storage.ErrCollected) {
-		return nil, false, nil // the visible index is about to advance and wake the loop
-	} else if err != nil {
+	w, lanes, err := x.beginStep(r)
+	if w == nil {
 		return nil, false, err
 	}
-	defer view.Close()
-	b := view.Bounds()
-	if at < b.Since || b.MergeTarget != 0 {
-		return nil, false, nil
-	}
-	if r.walk == nil || r.walk.generation != b.Generation {
-		if err := x.config.Engine().Wipe(uint16(b.Low), uint16(b.High), index.Position{Shard: uint16(r.ID), Index: at}); err != nil {
-			return nil, false, err
-		}
-		r.walk, r.ahead = &walk{b.Generation, b.Low, progress{now, uint64(b.Low)}}, 0
-		r.followed.Store(at)
-	}
-	var updates []index.Update
-	for first := r.walk.next; r.walk.next <= b.High && len(updates) < indexBatchSize; r.walk.next++ {
-		some, err := x.Documents(view, r.walk.next)
-		if err != nil {
-			r.walk.next = first
-			return nil, false, err
-		}
-		updates = append(updates, some...)
-	}
-	for i := range updates {
-		updates[i].Rebuilds = true
-	}
-	if err := x.config.Engine().Append(updates, index.Position{Shard: uint16(r.ID), Index: r.followed.Load()}); err != nil {
-		r.walk = nil
-		return nil, false, err
-	}
-	r.remaining.Store(r.walk.remaining(now, uint64(r.walk.next), uint64(b.High)+1))
-	r.walked.Store(int32(r.walk.next - b.Low))
-	if r.walk.next > b.High {
-		ended = r.walk
-	}
-	return ended, true, nil
+	x.readLanes(lanes)
+	return x.endStep(r, w, lanes)
 }
 
-// Documents returns the documents that the index should contain for a slot.
-func (x *Indexer) Documents(view *storage.View, slot record.Slot) (updates []index.Update, err error) {
-	tables := slices.AppendSeq(slices.Collect(maps.Keys(x.config.Profiles)), maps.Keys(x.config.Recalled.Documents))
-	slices.Sort(tables)
-	for _, table := range tables {
-		add := func(key record.Key, document index.Document) {
-			u := index.Update{Slot: uint16(slot), ID: candidates.DocumentID(key), Profile: x.Profile(table).Number, Document: document}
-			updates = append(updates, u)
-		}
-		derive := x.config.Recalled.Documents[table]
-		if derive == nil {
-			for d, err := range view.Documents(table, slot) {
-				if err != nil {
-					return nil, err
-				}
-				add(d.Key, d.Content)
-			}
-			continue
-		}
-		for found, err := range view.Records(table, slot, slot) {
-			if err != nil {
-				return nil, err
-			}
-			if document := derive(found); len(document) > 0 {
-				add(found.Key, document)
-			}
-		}
+// beginStep opens a view for each cursor that advances in the next step, and suspends the replica's queue. It returns
+// no walk if no step can run now.
+func (x *Indexer) beginStep(r *Replica) (_ *walk, lanes []*lane, err error) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	at := r.Visible()
+	if r.paused || r.stepping || r.searchable.Load() || at == 0 || at < r.queuedAfter {
+		return nil, nil, nil
 	}
-	return updates, nil
+	b := r.State.Bounds()
+	if at < b.Since || b.MergeTarget != 0 {
+		return nil, nil, nil
+	}
+	if r.walk == nil || r.walk.generation != b.Generation {
+		position := index.Position{Shard: uint16(r.ID), Index: at}
+		if err := x.config.Engine().Wipe(uint16(b.Low), uint16(b.High), position); err != nil {
+			return nil, nil, err
+		}
+		r.walk, r.ahead = newWalk(b, min(x.config.Scheduler.Cores(), maxCursors), x.config.Clock.Now()), 0
+		r.followed.Store(at)
+	}
+	for _, c := range r.walk.unfinished(x.config.Scheduler.UsableCores()) {
+		view, err := r.State.View(at)
+		if err != nil {
+			for _, l := range lanes {
+				l.view.Close()
+			}
+			if errors.Is(err, storage.ErrCollected) {
+				return nil, nil, nil // the visible index is about to advance and wake the loop
+			}
+			return nil, nil, err
+		}
+		lanes = append(lanes, &lane{view: view, stored: c, cursor: *c})
+	}
+	r.stepping = true
+	return r.walk, lanes, nil
+}
+
+// readLanes reads each lane's next documents on a goroutine of its own, and closes the views.
+func (x *Indexer) readLanes(lanes []*lane) {
+	limit := idleStepRecords
+	if x.config.Scheduler.Pacing() {
+		limit = indexBatchSize
+	}
+	var reading sync.WaitGroup
+	for i, l := range lanes {
+		reading.Go(func() {
+			defer l.view.Close()
+			began := time.Now()
+			l.updates, l.err = x.advance(l.view, &l.cursor, limit)
+			if i > 0 { // the loop pays for the step's elapsed time, which covers one lane
+				x.config.Scheduler.Charge(background.Index, time.Since(began))
+			}
+		})
+	}
+	reading.Wait()
+}
+
+// endStep gives the lanes' documents to the engine and resumes the replica's queue.
+func (x *Indexer) endStep(r *Replica, w *walk, lanes []*lane) (ended *walk, more bool, err error) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	r.stepping = false
+	// After a split or a merge, another replica's queue may already have given the engine newer versions.
+	b := r.State.Bounds()
+	if r.walk != w || r.paused || b.Generation != w.generation || b.MergeTarget != 0 {
+		return nil, !r.paused, nil
+	}
+	for _, l := range lanes {
+		if l.err != nil {
+			return nil, false, l.err
+		}
+		for i := range l.updates {
+			l.updates[i].Rebuilds = true
+		}
+		position := index.Position{Shard: uint16(r.ID), Index: r.followed.Load()}
+		if err := x.config.Engine().Append(l.updates, position); err != nil {
+			r.walk = nil
+			return nil, false, err
+		}
+		*l.stored = l.cursor
+	}
+	walked := w.slots - w.slotsLeft()
+	r.remaining.Store(w.remaining(x.config.Clock.Now(), uint64(walked), uint64(w.slots)))
+	r.walked.Store(int32(walked))
+	if walked == w.slots {
+		ended = w
+	}
+	return ended, true, nil
 }
 
 // Discard removes a replica's documents and pauses its indexing until Resume. Call it before replacing the replica's

@@ -48,6 +48,8 @@ type Replica struct {
 	paused  bool
 	walk    *walk
 	backlog progress
+	// stepping is set while a step of the walk reads records. The queue must not pass the index at which it reads.
+	stepping bool
 	// queuedAfter is the applied index when the replica was opened or its state replaced. A snapshot has no queue, so
 	// earlier entries may be missing from it, and a rebuild must not start until they are visible.
 	queuedAfter uint64
