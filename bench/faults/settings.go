@@ -11,7 +11,7 @@ import (
 
 // Pacing holds the settings that limit a node's background work.
 type Pacing struct {
-	// CopyRate is in MiB a second.
+	// CopyRate is in MiB a second; 0 means the default.
 	CopyRate int `json:"copy_rate,omitempty"`
 	// BulkShare is a part of the cores; 0 means the default.
 	BulkShare float64 `json:"bulk_share,omitempty"`
@@ -21,7 +21,10 @@ func (l *Lab) settingsPath() string { return filepath.Join(l.Dir, "settings.yaml
 
 // writeSettings replaces the file with the settings that all nodes reload.
 func (l *Lab) writeSettings(p Pacing) error {
-	text := fmt.Appendf(nil, "copy-rate: %d\n", p.CopyRate)
+	var text []byte
+	if p.CopyRate > 0 {
+		text = fmt.Appendf(text, "copy-rate: %d\n", p.CopyRate)
+	}
 	if p.BulkShare > 0 {
 		text = fmt.Appendf(text, "bulk-share: %v\n", p.BulkShare)
 	}

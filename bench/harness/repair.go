@@ -21,7 +21,8 @@ import (
 //  1. The clients run with all nodes up, which gives their usual latencies.
 //  2. The node stops, and its files are copied without Vertebra, which shows what the disk can do.
 //  3. The clients run while the node is away. It then returns, and catches up.
-//  4. For each of Pacings, the node starts with an empty data directory, and copies its shards.
+//  4. For each of Pacings, the node starts with an empty data directory, and copies its shards. It then
+//     finishes its search index.
 //
 // The clients pause between the steps, so that one step's background work does not count in the next.
 type Repair struct {
@@ -59,6 +60,8 @@ type repairRun struct {
 	stage *Stage
 	// rate is the clients' requests a second, once the capacity is known.
 	rate float64
+	// usualCores is the CPU time a second that the other nodes use while all are up.
+	usualCores float64
 	// program names the running program in the results.
 	program string
 	results RepairResults

@@ -8,6 +8,7 @@ import (
 	"vertebra/bench/faults"
 	"vertebra/bench/outcome"
 	"vertebra/bench/page"
+	"vertebra/cluster/background"
 )
 
 // The names of the steps of [Repair].
@@ -17,19 +18,25 @@ const (
 	stepAway        = "a node is away"
 	stepCatchUp     = "it catches up"
 	stepReplacement = "it is replaced"
+	stepSearches    = "it serves every search"
 )
 
 // RepairStep holds the measurements of one step. Figures that do not apply to it are zero.
 type RepairStep struct {
 	// Program is "old" or "new" if two programs are compared.
-	Program string  `json:"program,omitempty"`
-	Name    string  `json:"name"`
+	Program string `json:"program,omitempty"`
+	Name    string `json:"name"`
+	// Seconds counts from the node's start in the steps in which it recovers.
 	Seconds float64 `json:"seconds"`
 	faults.Pacing
 	// ReceivedBytes is what the node received from the others. Releases before 0.9 do not report it.
 	ReceivedBytes int64 `json:"received_bytes,omitempty"`
 	// DiskBytes is the size of the node's store, without its raft log and search index.
 	DiskBytes int64 `json:"disk_bytes,omitempty"`
+	// NodeCPU is the CPU seconds of the recovering node since its start. SourcesCPU is what the others used beyond their
+	// usual rate.
+	NodeCPU    float64 `json:"node_cpu_seconds,omitempty"`
+	SourcesCPU float64 `json:"sources_cpu_seconds,omitempty"`
 	// Missed counts the requests that the cluster served while the node was away.
 	Missed int64 `json:"missed_requests,omitempty"`
 	// Copied means that the node received a snapshot of at least one shard.
@@ -42,10 +49,7 @@ func (s RepairStep) title() string {
 	title := s.Name
 	switch {
 	case s.Name == stepReplacement:
-		title += fmt.Sprintf(", at a `copy-rate` of %d", s.CopyRate)
-		if s.BulkShare > 0 {
-			title += fmt.Sprintf(" and a `bulk-share` of %v", s.BulkShare)
-		}
+		title += describePacing(s.Pacing)
 	case s.Name == stepCatchUp && s.Copied:
 		title += " with a copy"
 	case s.Name == stepCatchUp:
@@ -55,6 +59,21 @@ func (s RepairStep) title() string {
 		return s.Program + ": " + title
 	}
 	return title
+}
+
+// describePacing names the settings that differ from the defaults.
+func describePacing(p faults.Pacing) string {
+	var settings []string
+	if p.CopyRate > 0 {
+		settings = append(settings, fmt.Sprintf("a `copy-rate` of %d", p.CopyRate))
+	}
+	if p.BulkShare > 0 && p.BulkShare != background.DefaultShare {
+		settings = append(settings, fmt.Sprintf("a `bulk-share` of %v", p.BulkShare))
+	}
+	if len(settings) == 0 {
+		return ", at the default settings"
+	}
+	return ", at " + strings.Join(settings, " and ")
 }
 
 const mebibyte = 1 << 20
@@ -119,17 +138,20 @@ func (all RepairResults) WriteText(w io.Writer) error {
 	if len(all) > 0 && all[0].Clients != nil {
 		fmt.Fprintf(&b, "The clients send %s requests a second.\n\n", page.Figure(all[0].Clients.Rate))
 	}
-	b.WriteString("| step | seconds | received, MiB | on disk, MiB | pace | read p99, ms | write p99, ms | failed |\n")
-	b.WriteString("|---|---|---|---|---|---|---|---|\n")
-	size := func(bytes int64) string {
-		if bytes == 0 {
+	b.WriteString("| step | seconds | received, MiB | on disk, MiB | pace | read p99, ms | write p99, ms | failed |")
+	b.WriteString(" its CPU, s | the others' extra CPU, s |\n|---|---|---|---|---|---|---|---|---|---|\n")
+	figure := func(value float64) string {
+		if value == 0 {
 			return "-"
 		}
-		return page.Figure(float64(bytes) / mebibyte)
+		return page.Figure(value)
 	}
+	size := func(bytes int64) string { return figure(float64(bytes) / mebibyte) }
 	for _, s := range all {
 		cells := []string{s.title(), page.Figure(s.Seconds), size(s.ReceivedBytes), size(s.DiskBytes), s.pace()}
-		fmt.Fprintf(&b, "| %s |\n", strings.Join(append(cells, s.clientCells()...), " | "))
+		cells = append(cells, s.clientCells()...)
+		cells = append(cells, figure(s.NodeCPU), figure(s.SourcesCPU))
+		fmt.Fprintf(&b, "| %s |\n", strings.Join(cells, " | "))
 	}
 	_, err := io.WriteString(w, b.String())
 	return err

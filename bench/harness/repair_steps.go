@@ -2,12 +2,15 @@ package harness
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
+	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"vertebra/bench/faults"
@@ -21,6 +24,8 @@ const (
 	longestCalibration = 15 * time.Second
 	// readyPoll is the precision of a recovery's duration.
 	readyPoll = 50 * time.Millisecond
+	// searchPoll is the same for the search index, which only a status reports.
+	searchPoll = 250 * time.Millisecond
 )
 
 // add appends a step to the results.
@@ -41,12 +46,28 @@ func (r *repairRun) measureUsual(ctx context.Context) (err error) {
 			return err
 		}
 	}
+	began, before := time.Now(), r.sourcesCPU()
 	clients, err := r.stage.RunPhase(ctx, stepUsual, r.rate)
 	if err != nil {
 		return err
 	}
+	r.usualCores = (r.sourcesCPU() - before) / time.Since(began).Seconds()
 	r.add(RepairStep{Name: stepUsual, Seconds: clients.Seconds, Clients: &clients})
 	return nil
+}
+
+// sourcesCPU returns the CPU seconds that the nodes have used, except the one that recovers.
+func (r *repairRun) sourcesCPU() (seconds float64) {
+	for _, n := range r.lab.Nodes[:len(r.lab.Nodes)-1] {
+		seconds += cpuSeconds(n)
+	}
+	return seconds
+}
+
+// cpuSeconds returns the CPU seconds that a node has used, or 0 if the system does not report them.
+func cpuSeconds(n *faults.Node) float64 {
+	used, _ := meter.Server{Process: n.ProcessID()}.CPU()
+	return used.Seconds()
 }
 
 // measureAbsence stops the node, copies its files, and lets it return after it has missed the clients' writes.
@@ -72,7 +93,7 @@ func (r *repairRun) measureAbsence(ctx context.Context) error {
 		return err
 	}
 	r.add(RepairStep{Name: stepAway, Seconds: away.Seconds, Clients: &away})
-	step, err := r.recoverNode(ctx, stepCatchUp)
+	step, err := r.recoverNode(ctx, stepCatchUp, time.Now())
 	if err != nil {
 		return err
 	}
@@ -105,11 +126,17 @@ func (r *repairRun) measureReplacement(ctx context.Context, pacing faults.Pacing
 	if _, err := r.stage.runInterval(ctx, warmUp); err != nil {
 		return err
 	}
-	step, err := r.recoverNode(ctx, stepReplacement)
+	began := time.Now()
+	step, err := r.recoverNode(ctx, stepReplacement, began)
 	if err != nil {
 		return err
 	}
 	step.Pacing, step.DiskBytes = pacing, meter.DirSize(r.statePath())
+	r.add(step)
+	step, err = r.measureUntil(ctx, stepSearches, began, r.awaitSearches)
+	if err != nil {
+		return err
+	}
 	r.add(step)
 	return nil
 }
@@ -117,24 +144,41 @@ func (r *repairRun) measureReplacement(ctx context.Context, pacing faults.Pacing
 func (r *repairRun) statePath() string { return filepath.Join(r.node.DataPath(), storage.StateDir) }
 
 // recoverNode starts the node, and measures the clients until it is ready. It then votes in all of its shards again.
-func (r *repairRun) recoverNode(ctx context.Context, name string) (RepairStep, error) {
-	step := RepairStep{Name: name}
-	recovering, cancel := context.WithTimeout(ctx, r.Timeout)
-	defer cancel()
-	began := time.Now()
+func (r *repairRun) recoverNode(ctx context.Context, name string, began time.Time) (RepairStep, error) {
+	before := r.sourcesCPU()
 	if err := r.node.Start(); err != nil {
-		return step, err
+		return RepairStep{}, err
 	}
 	if r.Apart {
 		if err := leaveIdleTime(r.node.ProcessID()); err != nil {
 			r.Plan.OnProgress("the recovering node competes with the clients for the cores: " + err.Error())
 		}
 	}
+	step, err := r.measureUntil(ctx, name, began, r.awaitReady)
+	if err != nil {
+		return step, err
+	}
+	if name == stepReplacement {
+		step.SourcesCPU = max(r.sourcesCPU()-before-r.usualCores*time.Since(began).Seconds(), 0)
+	}
+	metrics, err := meter.ReadMetrics(ctx, r.node.Admin)
+	step.ReceivedBytes = int64(metrics.Sum("vertebra_transport_received_bytes_total"))
+	step.Copied = metrics.Sum("vertebra_cluster_snapshot_pulled_bytes") > 0
+	return step, err
+}
+
+// measureUntil measures the clients until await returns. The step's seconds count from began, when the node started.
+func (r *repairRun) measureUntil(
+	ctx context.Context, name string, began time.Time, await func(context.Context) error,
+) (RepairStep, error) {
+	step := RepairStep{Name: name}
+	recovering, cancel := context.WithTimeout(ctx, r.Timeout)
+	defer cancel()
 	recovered := make(chan error, 1)
 	go func() {
 		defer cancel()
-		err := r.awaitReady(recovering)
-		step.Seconds = time.Since(began).Seconds()
+		err := await(recovering)
+		step.Seconds, step.NodeCPU = time.Since(began).Seconds(), cpuSeconds(r.node)
 		recovered <- err
 	}()
 	meanwhile := interval{names: []string{name}, rate: r.rate, length: r.Timeout, until: recovering}
@@ -144,10 +188,7 @@ func (r *repairRun) recoverNode(ctx context.Context, name string) (RepairStep, e
 		return step, err
 	}
 	step.Clients = &clients
-	metrics, err := meter.ReadMetrics(ctx, r.node.Admin)
-	step.ReceivedBytes = int64(metrics.Sum("vertebra_transport_received_bytes_total"))
-	step.Copied = metrics.Sum("vertebra_cluster_snapshot_pulled_bytes") > 0
-	return step, err
+	return step, nil
 }
 
 func (r *repairRun) awaitReady(ctx context.Context) error {
@@ -160,6 +201,26 @@ func (r *repairRun) awaitReady(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// awaitSearches waits until the node has no search index left to build. It asks the node itself, because another's status
+// would omit a report that is late.
+func (r *repairRun) awaitSearches(ctx context.Context) error {
+	isIndex := func(b placement.Backlog) bool { return b.Kind == placement.IndexBacklog }
+	for {
+		var status placement.Status
+		decode := func(d *json.Decoder) error { return d.Decode(&status) }
+		failed := r.node.CallAdmin(ctx, faults.AdminTimeout, http.MethodGet, "/cluster/v1/status", nil, decode)
+		if failed == nil && !slices.ContainsFunc(status.Backlogs, isIndex) {
+			return nil
+		}
+		if r.node.ProcessID() == 0 {
+			return fmt.Errorf("harness: %s has exited", r.node.ID)
+		}
+		if err := faults.Sleep(ctx, searchPoll); err != nil {
+			return fmt.Errorf("harness: %s has not rebuilt its search index: %w", r.node.ID, errors.Join(err, failed))
+		}
+	}
 }
 
 // copyPlainly copies and syncs every file below a directory, one at a time, and returns their size. All copies go to

@@ -21,7 +21,7 @@ func TestScenarioUsageErrors(t *testing.T) {
 		"no binary there":       {[]string{"idle", "--binary", "testdata/nothing"}, "--binary"},
 		"too few to compare":    {[]string{"capacity", "--nodes", "3,2"}, "--nodes"},
 		"no time away":          {[]string{"repair", "--away", "0s"}, "--away"},
-		"a copy that stands":    {[]string{"repair", "--copy-rate", "32,0"}, "--copy-rate"},
+		"a negative copy rate":  {[]string{"repair", "--copy-rate", "32,-1"}, "--copy-rate"},
 		"more than all cores":   {[]string{"repair", "--bulk-share", "0.2,2"}, "--bulk-share"},
 		"a share in words":      {[]string{"repair", "--bulk-share", "half"}, "bulk-share"},
 		"too many shards":       {[]string{"idle", "--shards", "1000"}, "--shards"},

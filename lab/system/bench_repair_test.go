@@ -34,7 +34,10 @@ func TestBenchRepairTakesEveryStep(t *testing.T) {
 	for _, s := range steps {
 		names = append(names, s.Name)
 	}
-	want := []string{"all nodes are up", "a plain copy of its files", "a node is away", "it catches up", "it is replaced"}
+	want := []string{
+		"all nodes are up", "a plain copy of its files", "a node is away", "it catches up", "it is replaced",
+		"it serves every search",
+	}
 	if !slices.Equal(names, want) {
 		t.Fatalf("got the steps %q, want %q", names, want)
 	}
@@ -46,5 +49,8 @@ func TestBenchRepairTakesEveryStep(t *testing.T) {
 	}
 	if replaced := steps[4]; !replaced.Copied || replaced.DiskBytes == 0 || replaced.Pacing != pacing {
 		t.Errorf("the node must copy its shard: %+v", replaced)
+	}
+	if steps[5].Seconds <= steps[4].Seconds {
+		t.Errorf("the time until searches are served must count from the node's start: %+v", steps[5])
 	}
 }

@@ -29,8 +29,9 @@ to all nodes but the last, at --capacity-share of their capacity, and never retr
 
 The last node is stopped for --away, and returns. It is then started with an empty data directory,
 once for each --copy-rate and --bulk-share. The report has the time until it is ready again, the
-bytes that it received, and the clients' p99 and failures meanwhile. A plain copy of the node's files
-shows what the disk can do. The node is ready before it has rebuilt its search index.
+bytes that it received, the CPU time, and the clients' p99 and failures meanwhile. The next row has the
+time until it has also rebuilt its search index, and so serves every search. A plain copy of the node's
+files shows what the disk can do.
 
 The recovering node has no clients, so on Linux it gets only idle CPU time. Each of the others takes
 its --bulk-share of this machine's cores. Divide the share by their number to leave requests as much
@@ -51,7 +52,7 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 requests failed.`,
 			f.Float64("capacity-share", 0.25, "share of the measured capacity to offer")
 			f.Duration("steady", 30*time.Second, "how long to measure the usual latencies")
 			f.Duration("away", 2*time.Minute, "how long the node is away")
-			f.IntSlice("copy-rate", []int{32}, "values of the nodes' copy-rate, in MiB per second")
+			f.IntSlice("copy-rate", []int{0}, "values of the nodes' copy-rate, in MiB per second; 0 means their default")
 			f.Float64Slice("bulk-share", []float64{background.DefaultShare}, "values of the nodes' bulk-share")
 			f.Duration("patience", 2*time.Hour, "longest wait for a recovery, or for background work")
 			f.Bool("across-centres", false, "add one-way delays of 10, 20 and 35 ms between three data centres")
@@ -65,7 +66,7 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 requests failed.`,
 			f.Check(s.Steady > 0, "steady", "%v is not above 0", s.Steady)
 			f.Check(s.Away > 0 && s.Away <= maxAway, "away", "%v must be above 0 and at most %v", s.Away, maxAway)
 			f.Check(s.Patience > 0, "patience", "%v is not above 0", s.Patience)
-			f.Check(len(s.CopyRates) > 0 && slices.Min(s.CopyRates) > 0, "copy-rate", "must list one or more rates above 0")
+			f.Check(len(s.CopyRates) > 0 && slices.Min(s.CopyRates) >= 0, "copy-rate", "must list one or more rates of at least 0")
 			f.Check(os.Getenv("VERTEBRA_COPY_RATE") == "", "copy-rate", "unset VERTEBRA_COPY_RATE, which the nodes would prefer")
 			f.Check(len(s.BulkShares) > 0 && slices.Min(s.BulkShares) >= 0.01 && slices.Max(s.BulkShares) <= 1,
 				"bulk-share", "must list one or more shares between 0.01 and 1")
