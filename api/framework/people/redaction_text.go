@@ -1,6 +1,8 @@
 package people
 
 import (
+	"bytes"
+	"iter"
 	"regexp"
 	"slices"
 	"strings"
@@ -195,7 +197,7 @@ func (d *details) strike(v *fhir.Value, providers map[*fhir.Value]involvement) {
 }
 
 func (d *details) strikeFolded(text string) string {
-	if len(text) < shortestWithDigit {
+	if len(text) < shortestWithDigit || !d.hasFolded(text) {
 		return text
 	}
 	folded, from := fold(text)
@@ -213,11 +215,20 @@ func (d *details) strikeFolded(text string) string {
 	return text
 }
 
+// hasFolded reports whether a text contains a folded detail. Few texts do, so it allocates nothing for short ones.
+func (d *details) hasFolded(text string) bool {
+	letters := make([]byte, 0, 128)
+	for _, c := range foldedRunes(text) {
+		letters = utf8.AppendRune(letters, c)
+	}
+	return slices.ContainsFunc(d.folded, func(detail string) bool { return bytes.Contains(letters, []byte(detail)) })
+}
+
 func (d *details) strikeWords(text string) string {
 	match := func(start, end int) (first, last int, matches bool) {
 		return start, end, standsAlone(text, start, end) && !inClinicalTerm(text, start, end)
 	}
-	if len(d.longWords) > 0 {
+	if len(d.longWords) > 0 && len(text) >= shortestDetail {
 		lower := lowerInPlace(text)
 		for _, word := range d.longWords {
 			if strings.Contains(lower, word) {
@@ -236,6 +247,9 @@ func (d *details) strikeWords(text string) string {
 
 // lowerInPlace returns text in lower case, with every character at its original offset.
 func lowerInPlace(text string) string {
+	if utf8.RuneCountInString(text) == len(text) && utf8.ValidString(text) {
+		return strings.ToLower(text) // much faster, and the same for ASCII
+	}
 	return strings.Map(func(c rune) rune {
 		if lower := unicode.ToLower(c); utf8.RuneLen(lower) == utf8.RuneLen(c) {
 			return lower
@@ -298,18 +312,35 @@ var separatorEntity = regexp.MustCompile(`(?i)^&(nbsp|amp|apos|#160|#xa0|#32|#x2
 func fold(text string) (folded string, from []int) {
 	letters := make([]byte, 0, len(text))
 	from = make([]int, 0, len(text))
-	entityEnd := 0
-	for at, c := range text {
-		if c == '&' {
-			entityEnd = at + len(separatorEntity.FindString(text[at:]))
-		}
-		if at < entityEnd || !unicode.IsLetter(c) && !unicode.IsDigit(c) {
-			continue
-		}
-		letters = utf8.AppendRune(letters, unicode.ToLower(c))
+	for at, c := range foldedRunes(text) {
+		letters = utf8.AppendRune(letters, c)
 		for len(from) < len(letters) {
 			from = append(from, at)
 		}
 	}
 	return string(letters), from
+}
+
+// foldedRunes yields the letters and digits of text in lower case, each with its offset.
+func foldedRunes(text string) iter.Seq2[int, rune] {
+	return func(yield func(int, rune) bool) {
+		entityEnd := 0
+		for at, c := range text {
+			switch {
+			case at < entityEnd:
+				continue
+			case 'a' <= c && c <= 'z', '0' <= c && c <= '9': // most characters need no table
+			case c == '&':
+				entityEnd = at + len(separatorEntity.FindString(text[at:]))
+				continue
+			case unicode.IsLetter(c) || unicode.IsDigit(c):
+				c = unicode.ToLower(c)
+			default:
+				continue
+			}
+			if !yield(at, c) {
+				return
+			}
+		}
+	}
 }
