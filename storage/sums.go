@@ -24,6 +24,10 @@ const maxSumsBytes = 1 << 20
 func writeSums(fs FS, dir string) error {
 	var text strings.Builder
 	for _, folder := range []string{StateDir, LogDir} {
+		// A removed file that returned after a power loss would look as if it came from another store.
+		if err := syncDir(fs, fs.PathJoin(dir, folder)); err != nil {
+			return fmt.Errorf("storage: checksums: %w", noSpace(err))
+		}
 		if err := eachSummed(fs, fs.PathJoin(dir, folder), func(path string) error {
 			sum, size, err := sumOf(fs, path)
 			fmt.Fprintf(&text, "%016x %d %s/%s\n", sum, size, folder, fs.PathBase(path))
