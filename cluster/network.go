@@ -124,6 +124,12 @@ func newSnapshotSource(host *shard.Host, replicas *replicaSet) *transfer.Source 
 			}
 			return nil, transfer.ErrNoShard
 		},
+		OpenLayers: func(id storage.ShardID) (*storage.Layers, error) {
+			if r := replicas.replica(uint32(id)); r != nil {
+				return r.State.Layers()
+			}
+			return nil, transfer.ErrNoShard
+		},
 		NewPace:    func() func(context.Context) error { return scheduler.Worker(background.Copy).Pace },
 		WaitToSend: func(ctx context.Context, bytes int) error { return scheduler.WaitToSend(ctx, background.Copy, bytes) },
 		Cores:      scheduler.CopyCores, HasRoom: host.Disk.HasRoom,

@@ -63,6 +63,8 @@ func Start(starting context.Context, config Config) (_ *Node, err error) {
 		return nil, err
 	}
 	n := newNode(config)
+	expunger := expunge.New(n.table, config.NodeID, n.dir.HasCopies)
+	n.host.Workers.Expunger = expunger
 	follow, formats := n.control.Directory.Watch(), n.control.Directory.Watch()
 	planned, placed := n.control.Directory.Watch(), n.control.Directory.Watch()
 	split, merged := n.table.WatchSplits(), n.table.WatchSplits()
@@ -90,7 +92,7 @@ func Start(starting context.Context, config Config) (_ *Node, err error) {
 	run(func() { n.host.Workers.Indexer.Run(ctx) })
 	run(func() { n.host.Workers.Indexer.PreloadSketches(ctx) })
 	run(func() { n.jobs.CollectLoop(ctx) })
-	run(func() { expunge.Run(ctx, n.table, config.NodeID, n.dir.HasCopies) })
+	run(func() { expunger.Run(ctx) })
 	run(func() { n.jobs.Backlogs.Run(ctx) })
 	run(func() { n.jobs.ReindexLoop(ctx) })
 	run(func() { n.jobs.SplitLoop(ctx, planned, merged) })

@@ -61,7 +61,8 @@ type StateMachine interface {
 	// state itself never goes through raft.
 	SnapshotMeta() ([]byte, error)
 	// Restore durably replaces the state with the one that meta describes, or a later committed state, and updates
-	// AppliedIndex to match. On failure it must leave the state unchanged.
+	// AppliedIndex to match. On failure it must leave the state unchanged, unless the error wraps ErrFailed. That stops
+	// the group, and the machine may then complete the restore when it is opened again.
 	//
 	// Restore may wait indefinitely for other nodes, and blocks raft while it does. Open also calls it to finish an
 	// interrupted restore, before there is a Group to close. The owner must therefore be able to make Restore fail, and

@@ -223,6 +223,7 @@ type ledger struct {
 	alone          bool // Restore fails for lack of a source
 
 	pull     func(meta []byte) []byte // if set, replaces the meta passed to Restore
+	halfway  bool                     // Restore fails with ErrFailed
 	restored func()                   // if set, called once Restore is durable
 
 	failNext error
@@ -293,6 +294,9 @@ func (m *ledger) SnapshotMeta() ([]byte, error) {
 }
 
 func (m *ledger) Restore(meta []byte) error {
+	if m.halfway {
+		return ErrFailed
+	}
 	m.mu.Lock()
 	alone := m.alone
 	m.mu.Unlock()

@@ -175,6 +175,9 @@ func (f *fsmAdapter) restore(data []byte) error {
 		return fmt.Errorf("%w: %w", ErrFailed, err)
 	}
 	if err := f.machine.Restore(meta); err != nil {
+		if errors.Is(err, ErrFailed) { // the marker stays, because the machine may complete the restore when it reopens
+			return err
+		}
 		err = fmt.Errorf("%w: %w", ErrNotRestored, err)
 		if got := f.machine.AppliedIndex(); got != f.applied.load() {
 			return fmt.Errorf("%w: the state moved to %d and then: %w", ErrFailed, got, err)

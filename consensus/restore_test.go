@@ -234,3 +234,26 @@ func TestAReplicaStartsAgainAfterAFailedRestore(t *testing.T) {
 		c.until(leader)
 	})
 }
+
+// A machine whose restore fails halfway may complete it when it is opened again, with a state that is ahead of the log.
+func TestARestoreThatIsCompletedByARestart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork(t, Limits{TrailingEntries: 2}, "a", "b", "c")
+		defer n.close()
+		images, _ := overshoot(n)
+		n.nodes["c"].start() // for network.close
+		at := slices.IndexFunc(images, func(i image) bool {
+			pending, err := RestorePending(i.log, i.machine)
+			return pending && err == nil
+		})
+		interrupted := images[at]
+		interrupted.machine.halfway = true
+		if _, err := openAlone(t, interrupted); !errors.Is(err, ErrFailed) || errors.Is(err, ErrNotRestored) {
+			t.Fatalf("a restore that fails halfway: %v", err)
+		}
+		interrupted.machine = images[len(images)-1].machine
+		g, err := openAlone(t, interrupted)
+		must(t, err)
+		closeGroup(t, g)
+	})
+}

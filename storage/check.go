@@ -107,8 +107,15 @@ func (s *Store) Check(o CheckOptions) (report CheckReport, err error) {
 	if o.MaxFindings == 0 {
 		o.MaxFindings = DefaultFindings
 	}
-	state := s.state.NewSnapshot()
-	defer func() { err = errors.Join(err, state.Close()) }()
+	var state *pebble.EventuallyFileOnlySnapshot // an installation would remove keys from an ordinary snapshot
+	err = s.betweenInstallations(func() error {
+		state = s.state.NewEventuallyFileOnlySnapshot([]pebble.KeyRange{allKeys().keyRange()})
+		return nil
+	})
+	if err != nil {
+		return report, err
+	}
+	defer func() { err = errors.Join(err, s.closeSnapshot(state)) }()
 	c := &checker{db: state, options: o}
 	if err := errors.Join(orDamage(StateDir, c.shards()), orDamage(LogDir, c.logs(s.logs))); err != nil {
 		return c.report, fmt.Errorf("storage: check: %w", err)

@@ -14,7 +14,7 @@ func (s *Store) Copy(dir string) error {
 	draft := dir + ".draft"
 	err := errors.Join(s.fs.RemoveAll(draft), MakeDir(s.fs, draft), s.state.Flush())
 	if err == nil {
-		err = s.state.Checkpoint(filepath.Join(draft, StateDir))
+		err = s.betweenInstallations(func() error { return s.state.Checkpoint(filepath.Join(draft, StateDir)) })
 	}
 	if err == nil { // log last: the state must never be ahead of it
 		err = s.logs.Checkpoint(filepath.Join(draft, LogDir), pebble.WithFlushedWAL())

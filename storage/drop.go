@@ -21,6 +21,9 @@ import (
 func (s *Store) DropShard(id ShardID) error {
 	s.merging.RLock()
 	defer s.merging.RUnlock()
+	if err := s.checkInstalled(); err != nil {
+		return err
+	}
 	s.mu.Lock()
 	shard, log := s.shards[id], s.byGroup[uint32(id)]
 	delete(s.shards, id)

@@ -36,6 +36,9 @@ var (
 
 	// ErrPart indicates that a snapshot part is missing or does not match the manifest.
 	ErrPart = errors.New("storage: wrong part of a snapshot")
+	// ErrInstalling indicates that the installation of a shard's layers was interrupted. Open completes it, unless the
+	// store is opened read-only.
+	ErrInstalling = errors.New("storage: the copy of a shard is half installed: start the node to complete it")
 	// ErrDropped indicates that the shard was removed from this node.
 	ErrDropped = errors.New("storage: shard was dropped")
 	// ErrClosed indicates that the store is closed.

@@ -403,7 +403,11 @@ func TestPace(t *testing.T) {
 	must(t, err)
 	to := openReplica(t, NewCrashableMemFS())
 	defer to.close(t)
-	_, err = begin(t, snapshot, to.store).Check(0, part, func(int) error { return enough })
+	staged, err := begin(t, snapshot, to.store).Stage(0)
+	must(t, err)
+	defer staged.Discard()
+	must(t, staged.Append(part))
+	err = staged.Check(func(int) error { return enough })
 	if !errors.Is(err, enough) || errors.Is(err, ErrPart) {
 		t.Fatalf("an interrupted check ended with %v", err)
 	}

@@ -33,6 +33,16 @@ type RewriteProgress struct {
 	// LastTable is the highest number of a table that must be replaced. All keys below Next have been rewritten.
 	LastTable uint64 `json:"lastTable,omitempty"`
 	Next      []byte `json:"next,omitempty"`
+	// Earlier is the ID of the last rewrite that was done before this one, or 0.
+	Earlier uint64 `json:"earlier,omitempty"`
+}
+
+// lastDone returns the ID of the latest rewrite that is done, or 0.
+func (p RewriteProgress) lastDone() uint64 {
+	if p.Done {
+		return p.ID
+	}
+	return p.Earlier
 }
 
 // LastRewrite returns the progress of the latest rewrite.
@@ -50,18 +60,41 @@ func (s *Store) LastRewrite() (p RewriteProgress, _ error) {
 }
 
 // ForgetRewrite durably discards the progress of the latest rewrite, so that the next one covers the whole store.
-func (s *Store) ForgetRewrite(ctx context.Context) error {
+func (s *Store) ForgetRewrite(ctx context.Context) error { return s.lowerRewrite(ctx, 0) }
+
+// lowerRewrite durably discards the progress of all rewrites with IDs above the given one.
+func (s *Store) lowerRewrite(ctx context.Context, id uint64) error {
+	s.rewriteLock.acquire()
+	defer s.rewriteLock.release()
 	last, err := s.LastRewrite()
 	if err != nil {
 		return err
 	}
-	if last.ID == 0 {
+	if last.ID <= id {
 		return nil
 	}
-	if err := s.state.Delete(rewriteKey(), pebble.NoSync); err != nil {
+	if done := min(last.lastDone(), id); done > 0 {
+		err = s.saveRewrite(RewriteProgress{ID: done, Done: true})
+	} else {
+		err = s.state.Delete(rewriteKey(), pebble.NoSync)
+	}
+	if err != nil {
 		return err
 	}
 	return flushWithin(ctx, s.state)
+}
+
+// expunged returns the ID of the latest rewrite that holds for the shard's tables, or 0.
+func (s *Shard) expunged() (uint64, error) {
+	first, _, err := s.store.Log(uint32(s.id)).Bounds()
+	if err != nil {
+		return 0, err
+	}
+	if first == 1 { // the shard may have been replayed from its log since, with all that was ever deleted
+		return 0, nil
+	}
+	last, err := s.store.LastRewrite()
+	return last.lastDone(), err
 }
 
 func (s *Store) saveRewrite(p RewriteProgress) error {
@@ -74,7 +107,7 @@ func (s *Store) saveRewrite(p RewriteProgress) error {
 
 // Rewrite replaces every table and write-ahead log of both databases, so that no file keeps what was deleted before the
 // first call with the given ID, which must not be 0. A later call with that ID resumes the rewrite of the state, also
-// after a restart.
+// after a restart. IDs must rise with time, and mean the same in all stores that exchange [Layers].
 //
 // It returns once the old files are gone, which waits for open snapshots. The state's compactions are paced as usual.
 // Calls must not be concurrent.
@@ -117,7 +150,7 @@ func (s *Store) rewriteLogs(ctx context.Context) error {
 func (s *Store) rewriteState(ctx context.Context, id, spanBytes uint64) error {
 	p, err := s.LastRewrite()
 	if err == nil && p.ID != id {
-		p = RewriteProgress{ID: id}
+		p = RewriteProgress{ID: id, Earlier: min(p.lastDone(), id)}
 		p.LastTable, err = s.flushTables(ctx, StateDir, s.state)
 	}
 	if err != nil {

@@ -27,6 +27,7 @@ type Shard struct {
 	time                          atomic.Int64
 	queued                        atomic.Uint64 // index up to which the queue was dropped since Open
 	collected, expired            atomic.Uint64 // indexes up to which garbage and expiry markers were removed since Open
+	installs                      atomic.Uint64 // counts the starts and ends of installations; see installedSince
 	dropped                       atomic.Bool   // DropShard was called
 	absorbed, released            atomic.Bool   // see [Shard.AbsorbedShard]
 	taken                         atomic.Pointer[Shard]

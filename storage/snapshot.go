@@ -46,13 +46,16 @@ func (s *Shard) Snapshot() (*Snapshot, error) {
 	if s.dropped.Load() {
 		return nil, fmt.Errorf("%w: shard %d", ErrDropped, s.id)
 	}
-	bounds := s.Bounds()
+	bounds, installs := s.Bounds(), s.installs.Load()
 	out := &Snapshot{store: s.store, spans: replicatedSpans(s.id, bounds), bytes: partBytes}
 	ranges := make([]pebble.KeyRange, len(out.spans))
 	for i, r := range out.spans {
-		ranges[i] = pebble.KeyRange{Start: r.low, End: r.high}
+		ranges[i] = r.keyRange()
 	}
 	out.db = s.db.NewEventuallyFileOnlySnapshot(ranges)
+	if s.installedSince(installs) {
+		return nil, errors.Join(fmt.Errorf("%w: shard %d is being replaced", ErrNotApplied, s.id), out.db.Close())
+	}
 	kept, err := out.readMeta(s.id)
 	if err != nil {
 		return nil, errors.Join(err, out.db.Close())
@@ -81,7 +84,19 @@ func (s *Snapshot) readMeta(id ShardID) (shardMeta, error) {
 }
 
 // Close releases the snapshot. No other call may be in progress.
-func (s *Snapshot) Close() error { return s.db.Close() }
+func (s *Snapshot) Close() error { return s.store.closeSnapshot(s.db) }
+
+// closeSnapshot closes a snapshot of the state, and has the files deleted that only it kept. Pebble leaves that to its
+// next flush or compaction, for which a rewrite of an idle store would wait in vain.
+func (s *Store) closeSnapshot(snapshot *pebble.EventuallyFileOnlySnapshot) error {
+	if err := snapshot.Close(); err != nil {
+		return err
+	}
+	if s.readOnly || s.state.Metrics().Table.ObsoleteCount == 0 {
+		return nil
+	}
+	return s.StartFlush()
+}
 
 // Index returns the snapshot's applied index.
 func (s *Snapshot) Index() uint64 { return s.manifest.Index }

@@ -4,12 +4,13 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"slices"
 
 	"vertebra/storage/record"
 )
 
-// manifestFormat is the first byte of an encoded manifest.
-const manifestFormat = 1
+// The first byte of an encoded manifest. Releases before 0.10 know only the first.
+const manifestFormat, layersFormat = 1, 2
 
 // Manifest describes a snapshot and its parts. Part boundaries can identify patients, so a manifest must never be
 // logged.
@@ -21,10 +22,16 @@ type Manifest struct {
 	Time        int64
 	Floor       uint64
 	Parts       []PartInfo
+	// Layered is set if the parts are those of [Layers]. Their tables may still have the bytes of whatever was deleted
+	// after the rewrite whose ID is Expunged; see [Store.Rewrite].
+	Layered  bool
+	Expunged uint64
 }
 
 // PartInfo describes the expected contents of a snapshot part. The checksum covers keys and values rather than the
 // file, because releases may compress the same contents differently. The file's blocks have their own checksums.
+//
+// For layers, Keys is 0, Bytes estimates the size on disk, and Sum identifies the source's table.
 type PartInfo struct {
 	Keys  uint64
 	Bytes uint64 // of keys and values
@@ -43,20 +50,27 @@ func (p *PartInfo) equal(q *PartInfo) bool {
 // partsIn maps the numbers of m's parts to those of identical parts in other. A part with the same bounds and contents
 // is valid for both snapshots.
 func (m *Manifest) partsIn(other *Manifest) map[int]int {
-	at := make(map[string]int, len(other.Parts))
-	for n := range other.Parts {
-		at[string(other.Parts[n].low)] = n
+	if m.Shard != other.Shard || m.Layered != other.Layered {
+		return nil
+	}
+	type identity struct {
+		low string
+		sum uint64
+	}
+	at := make(map[identity]int, len(other.Parts))
+	for n, part := range other.Parts {
+		at[identity{string(part.low), part.Sum}] = n
 	}
 	alike := map[int]int{}
-	for n := range m.Parts {
-		if was, ok := at[string(m.Parts[n].low)]; ok && m.Shard == other.Shard && m.Parts[n].equal(&other.Parts[was]) {
+	for n, part := range m.Parts {
+		if was, ok := at[identity{string(part.low), part.Sum}]; ok && part.equal(&other.Parts[was]) {
 			alike[n] = was
 		}
 	}
 	return alike
 }
 
-// Bytes returns the snapshot's uncompressed size.
+// Bytes returns the size of the parts: on disk for layers, and otherwise uncompressed.
 func (m *Manifest) Bytes() (n uint64) {
 	for i := range m.Parts {
 		n += m.Parts[i].Bytes
@@ -66,7 +80,11 @@ func (m *Manifest) Bytes() (n uint64) {
 
 // AppendBinary appends the manifest's encoding to b.
 func (m *Manifest) AppendBinary(b []byte) []byte {
-	b = append(b, manifestFormat)
+	if m.Layered {
+		b = binary.AppendUvarint(append(b, layersFormat), m.Expunged)
+	} else {
+		b = append(b, manifestFormat)
+	}
 	for _, v := range []uint64{
 		uint64(m.Shard), uint64(m.Generation), uint64(m.Low), uint64(m.High),
 		m.Index, m.Term, uint64(m.Time), m.Floor, uint64(len(m.Parts)),
@@ -86,13 +104,16 @@ func (m *Manifest) AppendBinary(b []byte) []byte {
 }
 
 // DecodeManifest is the inverse of [Manifest.AppendBinary]. It returns [ErrCorrupt] if b is malformed or the parts do
-// not exactly cover the shard.
+// not fit the shard.
 func DecodeManifest(b []byte) (Manifest, error) {
 	r := valueReader{record.Decoder{Rest: b}}
-	if r.Byte() != manifestFormat {
-		r.Fail()
+	var expunged uint64
+	format := r.Byte() // an unknown one fails the comparison below
+	if format == layersFormat {
+		expunged = r.Uvarint()
 	}
 	m := Manifest{
+		Layered: format == layersFormat, Expunged: expunged,
 		Shard:  ShardID(r.Uvarint()),
 		Bounds: Bounds{Generation: uint32(r.Uvarint()), Low: record.Slot(r.Uvarint()), High: record.Slot(r.Uvarint())},
 		Index:  r.Uvarint(), Term: r.Uvarint(), Time: int64(r.Uvarint()), Floor: r.Uvarint(),
@@ -110,10 +131,13 @@ func DecodeManifest(b []byte) (Manifest, error) {
 }
 
 // check verifies that the parts exactly cover the shard's replicated ranges, in order. A gap would leave stale data on
-// the receiver.
+// the receiver. The parts of layers need only lie within those ranges.
 func (m *Manifest) check() error {
 	if m.Low > m.High || m.High > record.ControlSlot || m.Index == 0 || m.Floor > m.Index {
 		return fmt.Errorf("%w: manifest", ErrCorrupt)
+	}
+	if m.Layered {
+		return m.checkLayers()
 	}
 	parts := m.Parts
 	for _, s := range replicatedSpans(m.Shard, &m.Bounds) {
@@ -126,6 +150,17 @@ func (m *Manifest) check() error {
 	}
 	if len(parts) > 0 {
 		return fmt.Errorf("%w: manifest with a part too many", ErrCorrupt)
+	}
+	return nil
+}
+
+func (m *Manifest) checkLayers() error {
+	spans := layeredSpans(m.Shard, &m.Bounds)
+	for i := range m.Parts {
+		part := m.Parts[i].span()
+		if part.isEmpty() || !slices.ContainsFunc(spans, func(s span) bool { return s.contains(part) }) {
+			return fmt.Errorf("%w: manifest with a part outside the shard", ErrCorrupt)
+		}
 	}
 	return nil
 }

@@ -2,7 +2,6 @@ package storage
 
 import (
 	"bytes"
-	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -17,8 +16,7 @@ const lowestLevel = 6
 
 // tableWriter builds an in-memory sstable that replaces everything in its span. The table includes a range deletion,
 // which does not affect its own keys. Ingesting such tables together is atomic and leaves existing iterators on the old
-// state. IngestAndExcise is unsuitable: it accepts one range where a shard has eight, and it removes data from open
-// snapshots.
+// state.
 type tableWriter struct {
 	memory tableMemory
 	w      *sstable.Writer
@@ -81,79 +79,77 @@ func appendChecksum(table []byte) []byte {
 	return binary.BigEndian.AppendUint64(table, xxhash.Sum64(table))
 }
 
+// newTrailer returns the hash whose sum follows the table of a part. The bounds of layers overlap, so their trailers also
+// cover the part's identity, and no table can take the place of another.
+func (m *Manifest) newTrailer(number int) *xxhash.Digest {
+	if !m.Layered {
+		return xxhash.New()
+	}
+	part := &m.Parts[number]
+	return xxhash.NewWithSeed(part.Sum ^ xxhash.Sum64(part.low))
+}
+
 // stripChecksum verifies and strips the checksum added by [appendChecksum].
 func stripChecksum(part []byte) ([]byte, error) {
-	at := len(part) - 8
+	at := len(part) - trailerBytes
 	if at < 0 || binary.BigEndian.Uint64(part[at:]) != xxhash.Sum64(part[:at]) {
 		return nil, fmt.Errorf("%w: damaged", ErrPart)
 	}
 	return part[:at], nil
 }
 
-// checkTable validates a received part against the manifest: its block checksums, its contents, the extent of its range
-// deletion, and its log indexes.
-func checkTable(s *Store, table []byte, m *Manifest, part *PartInfo, pace func(bytes int) error) (err error) {
-	r, err := sstable.NewMemReader(table, s.tables.MakeReaderOptions())
+// checkTable verifies the blocks and bounds of a received part, and that Ingest will accept it. If records is set, it also
+// compares the contents with the manifest.
+func (i *Importer) checkTable(path string, number int, records bool, pace func(bytes int) error) (err error) {
+	m, part := &i.manifest, &i.manifest.Parts[number]
+	table, err := i.store.openTable(path)
 	if err != nil {
-		return fmt.Errorf("%w: %w", ErrPart, err)
-	}
-	defer func() { err = errors.Join(err, r.Close()) }()
-	if err := r.ValidateBlockChecksums(); err != nil {
-		return fmt.Errorf("%w: %w", ErrPart, err)
-	}
-	if err := checkDeletion(r, part); err != nil {
 		return err
 	}
-	it, err := r.NewIter(sstable.NoTransforms, nil, nil, sstable.AssertNoBlobHandles)
+	defer func() { err = errors.Join(err, table.Close()) }()
+	if err := table.readVerified(func(piece []byte) error { return pace(len(piece)) }); err != nil {
+		return err
+	}
+	if err := table.checkIngestible(i.store.state.FormatMajorVersion(), part.span()); err != nil {
+		return err
+	}
+	if m.Layered {
+		return nil
+	}
+	deletions, err := table.rangeDeletions(part.span())
 	if err != nil {
-		return fmt.Errorf("%w: %w", ErrPart, err)
+		return err
 	}
-	sum, steps := newPartSum(), strides{pace: pace}
-	for kv := it.First(); kv != nil && err == nil; kv = it.Next() {
-		var value []byte
-		value, _, err = kv.Value(nil)
-		if err != nil {
-			break
-		}
-		stored := pair{key: kv.K.UserKey, value: value}
-		if err := steps.advance(stored); err != nil {
-			return errors.Join(err, it.Close())
-		}
-		sum.add(stored)
-		err = m.checkPair(part, stored)
+	if len(deletions) != 1 || !deletions[0].contains(part.span()) {
+		return errors.New("the table does not delete all that it replaces")
 	}
-	if err := errors.Join(err, it.Close()); err != nil {
-		return fmt.Errorf("%w: %w", ErrPart, err)
+	if !records {
+		return nil
+	}
+	return m.checkRecords(table, part, pace)
+}
+
+// checkRecords compares the keys and values of a snapshot's part with the manifest.
+func (m *Manifest) checkRecords(table *tableFile, part *PartInfo, pace func(bytes int) error) error {
+	sum := newPartSum()
+	err := table.eachNewest(part.span(), nil, pace, func(kv pair, deleted bool) error {
+		if deleted {
+			return errors.New("the table deletes a single key")
+		}
+		sum.add(kv)
+		return m.checkPair(kv)
+	})
+	if err != nil {
+		return err
 	}
 	if got := sum.part(part.low, part.high); !got.equal(part) {
-		return fmt.Errorf("%w: not the contents that the manifest names", ErrPart)
+		return errors.New("not the contents that the manifest names")
 	}
 	return nil
 }
 
-// checkDeletion verifies that the table has one range deletion, which covers exactly the part.
-func checkDeletion(r *sstable.Reader, part *PartInfo) error {
-	it, err := r.NewRawRangeDelIter(context.Background(), sstable.NoFragmentTransforms, sstable.NoReadEnv)
-	if err != nil || it == nil {
-		return errors.Join(fmt.Errorf("%w: deletes nothing", ErrPart), err)
-	}
-	defer it.Close()
-	first, err := it.First()
-	if err != nil || first == nil || !bytes.Equal(first.Start, part.low) || !bytes.Equal(first.End, part.high) {
-		return errors.Join(fmt.Errorf("%w: deletes what it should not", ErrPart), err)
-	}
-	if next, err := it.Next(); next != nil || err != nil {
-		return errors.Join(fmt.Errorf("%w: deletes too much", ErrPart), err)
-	}
-	return nil
-}
-
-// checkPair verifies that kv is within the part and no newer than the snapshot, and that the shard's metadata matches
-// the manifest.
-func (m *Manifest) checkPair(part *PartInfo, kv pair) error {
-	if bytes.Compare(kv.key, part.low) < 0 || bytes.Compare(kv.key, part.high) >= 0 {
-		return fmt.Errorf("%w: outside of the part", errKey)
-	}
+// checkPair verifies that kv is no newer than the snapshot, and that the shard's metadata matches the manifest.
+func (m *Manifest) checkPair(kv pair) error {
 	var index uint64
 	var err error
 	switch kv.key[0] {

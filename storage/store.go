@@ -7,9 +7,11 @@ import (
 	"hash/maphash"
 	"log/slog"
 	"maps"
+	"math/rand/v2"
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/bloom"
@@ -48,6 +50,10 @@ const sublevelsPerCompaction = 3
 // stateBlockBytes is the sstable block size, about six patients. Pebble's default of 4 KiB holds only one or two, which
 // compresses poorly and adds per-block overhead to compactions.
 const stateBlockBytes = 16 << 10
+
+// maxTableBytes is the largest size at which compactions aim. An interrupted copy sends a table again, and one that
+// crosses the edge of a shard is rewritten.
+const maxTableBytes = 64 << 20
 
 // denseDeletions is the number of tombstones per block that triggers an early compaction. It is pebble's default,
 // scaled to stateBlockBytes.
@@ -127,6 +133,13 @@ type Store struct {
 	recycling      *recyclingFS
 	schedulers     []*scheduler
 	directory      directory
+	damaged        func(*DamageError) // Events.Damaged
+	// session is a random number that distinguishes this opening of this store from all others.
+	session uint64
+	// halfInstalled is set once an installation has failed after writing its marker.
+	halfInstalled atomic.Bool
+	// rewriteLock is held to lower or discard the RewriteProgress.
+	rewriteLock channelLock
 
 	// merging is write-locked while a shard is absorbed, and read-locked by operations that may write a frozen shard:
 	// apply, import and drop. It is acquired before mu.
@@ -190,6 +203,7 @@ func Open(dir string, o Options) (_ *Store, err error) {
 		reads:    &readCache{seed: maphash.MakeSeed(), stripeBytes: int(o.CacheBytes / 8 / readStripes)},
 		sketches: newSketchCache(int(o.CacheBytes * 3 / 5)), recycling: recycling,
 		schedulers: []*scheduler{schedulerOf(ofState), schedulerOf(ofLogs)},
+		damaged:    o.Events.Damaged, session: rand.Uint64(), rewriteLock: newChannelLock(),
 	}
 	s.headCacheBytes = int(min(o.CacheBytes/8, maxHeadCacheBytes))
 	s.directory.lock = newChannelLock()
@@ -224,6 +238,7 @@ func stateOptions(o Options, cache *pebble.Cache) *pebble.Options {
 	for i := range p.Levels {
 		p.Levels[i].BlockSize = stateBlockBytes
 		p.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
+		p.TargetFileSizes[i] = min(int64(2<<20)<<i, maxTableBytes) // below the limit, these are pebble's defaults
 	}
 	schedule(p)
 	return p
@@ -284,8 +299,14 @@ func (s *Store) recover() error {
 	if err != nil {
 		return fmt.Errorf("storage: %w", err)
 	}
-	if err := s.openDirectory(); s.readOnly || err != nil {
+	if err := s.openDirectory(); err != nil {
 		return err
+	}
+	if err := s.finishInstallations(); err != nil {
+		return err
+	}
+	if s.readOnly {
+		return nil
 	}
 	groups, err := groupsIn(s.logs)
 	if err != nil {

@@ -14,12 +14,13 @@ import (
 // View is a read-only view of a shard at one log index. It pins database resources, so it should last no longer than a
 // request. It is not safe for concurrent use. Its iterators may be nested, and must not be used after Close.
 type View struct {
-	shard  *Shard
-	bounds *Bounds // read before the iterator was created
-	at     uint64
-	epoch  uint64  // read cache epoch when the view was opened
-	gaps   gapList // the shard's postingGaps when the view was opened
-	key    []byte  // scratch
+	shard    *Shard
+	bounds   *Bounds // read before the iterator was created
+	at       uint64
+	epoch    uint64  // read cache epoch when the view was opened
+	installs uint64  // the shard's count of installations when the view was opened
+	gaps     gapList // the shard's postingGaps when the view was opened
+	key      []byte  // scratch
 	// iterators points to own, which is opened lazily (see LazyView), or to those of a [ViewGroup].
 	*iterators
 	own iterators
@@ -60,14 +61,14 @@ func (s *Shard) LazyView(at uint64) (*View, error) {
 	if !s.store.readers.enter() {
 		return nil, ErrClosed
 	}
-	epoch := s.store.reads.epoch.Load()
-	if err := s.checkReadable(at); err != nil {
+	epoch, installs := s.store.reads.epoch.Load(), s.installs.Load()
+	if err := s.checkReadable(at, installs); err != nil {
 		s.store.readers.leave()
 		return nil, err
 	}
 	v := s.store.views.Get().(*View)
 	v.shard, v.bounds, v.at, v.epoch, v.gaps = s, s.Bounds(), at, epoch, s.gaps.load()
-	v.iterators = &v.own
+	v.installs, v.iterators = installs, &v.own
 	if v.bounds.PendingChild == 0 {
 		return v, nil
 	}
@@ -83,13 +84,17 @@ func (s *Shard) LazyView(at uint64) (*View, error) {
 	return nil, err
 }
 
-// checkReadable returns an error if the shard cannot be read at the given index.
-func (s *Shard) checkReadable(at uint64) error {
+// checkReadable returns an error if the shard cannot be read at the given index. installs is the count of installations
+// from before the view's iterator was created.
+func (s *Shard) checkReadable(at, installs uint64) error {
 	if s.dropped.Load() || s.released.Load() {
 		return fmt.Errorf("%w: shard %d", ErrDropped, s.id)
 	}
 	if floor := s.floor.Load(); at < floor {
 		return fmt.Errorf("%w: %d, floor %d", ErrCollected, at, floor)
+	}
+	if s.installedSince(installs) {
+		return fmt.Errorf("%w: shard %d was replaced", ErrCollected, s.id)
 	}
 	return nil
 }
@@ -118,7 +123,7 @@ func (v *View) open() error {
 func (v *View) checkOpened() error {
 	now := v.shard.Bounds()
 	v.outgrown = now.Generation != v.bounds.Generation || now.MergeTarget != v.bounds.MergeTarget
-	if err := v.shard.checkReadable(v.at); err != nil || now.High >= v.bounds.High {
+	if err := v.shard.checkReadable(v.at, v.installs); err != nil || now.High >= v.bounds.High {
 		return err
 	}
 	return errReshaped

@@ -84,7 +84,7 @@ func ReadOn(fs storage.FS, dir string, keys *sealed.Keyring, read func(*storage.
 		fs = sealed.New(fs, keys, sealed.Options{})
 	}
 	store, err := storage.Open(dir, storage.Options{FS: fs, ReadOnly: true})
-	if errors.Is(err, storage.ErrInUse) {
+	if errors.Is(err, storage.ErrInUse) || errors.Is(err, storage.ErrInstalling) {
 		return err
 	}
 	if err != nil {

@@ -13,4 +13,8 @@
 //
 // The node reports its progress in the control group. Every step can be repeated, and a restart repeats the
 // first three. The store records how far step 4 has come, under the log index of the pass's last erasure.
+//
+// A shard that is copied as layers brings its source's deleted bytes with it. Before the node stores any, it abandons a
+// pass for erasures that the source has not expunged, and lowers its progress to the source's. Such a pass starts again
+// once the copy has ended, and removes the parts of an abandoned one.
 package expunge

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -22,14 +23,15 @@ const (
 	controlTimeout = 5 * time.Second
 )
 
-// worker runs the passes of one node, on one goroutine.
-type worker struct {
+// Worker runs the passes of one node, on one goroutine, and is its [shard.Expunger].
+type Worker struct {
 	table *shard.Table
 	host  *shard.Host
 	key   record.Key
 	// hasCopies reports whether the node keeps copies of its store.
 	hasCopies func() (bool, error)
-	// progress is what the control group is known to have.
+	copies    copies
+	// progress is what the control group was last known to have. A copy may have lowered it since.
 	progress record.ExpungeProgress
 }
 
@@ -42,31 +44,53 @@ type batch struct {
 	rewritten bool
 }
 
-// Run runs the passes of the node with the given ID until ctx is done.
-func Run(ctx context.Context, table *shard.Table, node string, hasCopies func() (bool, error)) {
-	w := &worker{table: table, host: table.Host, key: record.ExpungeProgressKey(node), hasCopies: hasCopies}
-	for w.sleep(ctx, checkEvery) {
-		due, err := w.nextBatch(ctx)
-		if err != nil && ctx.Err() == nil {
-			w.host.Log.Info("cannot read the register of erasures yet", "error", err)
-		}
-		if err != nil || due.index == 0 {
-			continue
-		}
-		if err := w.pass(ctx, due); err != nil && ctx.Err() == nil {
-			w.host.Log.Warn("cannot remove erased people from this node's files; will retry", "error", err)
-			w.waitFor(ctx, "a retry after an error, which its log shows")
-			w.sleep(ctx, retryAfter)
-		}
+// New returns the worker of the node with the given ID. hasCopies reports whether the node keeps copies of its store.
+func New(table *shard.Table, node string, hasCopies func() (bool, error)) *Worker {
+	return &Worker{
+		table: table, host: table.Host, key: record.ExpungeProgressKey(node), hasCopies: hasCopies,
+		copies: copies{limits: map[shard.ShardID]uint64{}},
 	}
 }
 
-func (w *worker) sleep(ctx context.Context, d time.Duration) bool {
+// Run runs the passes until ctx is done.
+func (w *Worker) Run(ctx context.Context) {
+	for w.sleep(ctx, checkEvery) {
+		w.runRound(ctx)
+	}
+}
+
+// runRound runs a pass if any erasures are due.
+func (w *Worker) runRound(ctx context.Context) {
+	ctx, r := w.copies.beginRound(ctx)
+	defer w.copies.endRound(r)
+	due, err := w.nextBatch(ctx)
+	if err != nil {
+		if ctx.Err() == nil {
+			w.host.Log.Info("cannot read the register of erasures yet", "error", err)
+		}
+		return
+	}
+	if due.index == 0 {
+		return
+	}
+	if due.index > r.limit {
+		w.waitFor(ctx, fmt.Sprintf("its copy from another node (shard %d)", r.limitedBy))
+		return
+	}
+	w.copies.choose(r, due.index)
+	if err := w.pass(ctx, due); err != nil && ctx.Err() == nil {
+		w.host.Log.Warn("cannot remove erased people from this node's files; will retry", "error", err)
+		w.waitFor(ctx, "a retry after an error, which its log shows")
+		w.sleep(ctx, retryAfter)
+	}
+}
+
+func (w *Worker) sleep(ctx context.Context, d time.Duration) bool {
 	return pacing.SleepOn(ctx, w.host.Clock.Base, d) && ctx.Err() == nil
 }
 
 // nextBatch reads the node's progress from its replica of the control group, and returns the erasures that are due.
-func (w *worker) nextBatch(ctx context.Context) (batch, error) {
+func (w *Worker) nextBatch(ctx context.Context) (batch, error) {
 	control := w.table.ShardByID(0).Serving()
 	if control == nil {
 		return batch{}, nil
@@ -107,7 +131,7 @@ func (w *worker) nextBatch(ctx context.Context) (batch, error) {
 
 // checkProgress returns the store's latest rewrite. It first discards all progress if that may not apply to the files
 // that the node has now.
-func (w *worker) checkProgress(ctx context.Context) (storage.RewriteProgress, error) {
+func (w *Worker) checkProgress(ctx context.Context) (storage.RewriteProgress, error) {
 	last, lastErr := w.host.Store.LastRewrite()
 	hasCopies, copiesErr := w.hasCopies()
 	if err := errors.Join(lastErr, copiesErr); err != nil {
@@ -155,7 +179,7 @@ func dueErasures(r record.Reader, after, swept uint64, now time.Time) (due batch
 }
 
 // pass removes a batch of erasures from the node's files.
-func (w *worker) pass(ctx context.Context, due batch) error {
+func (w *Worker) pass(ctx context.Context, due batch) error {
 	if !due.rewritten {
 		if err := w.rewrite(ctx, due); err != nil {
 			return err
@@ -179,13 +203,16 @@ func (w *worker) pass(ctx context.Context, due batch) error {
 }
 
 // rewrite performs steps 1 to 4.
-func (w *worker) rewrite(ctx context.Context, due batch) error {
+func (w *Worker) rewrite(ctx context.Context, due batch) error {
 	marks := map[*shard.Replica]uint64{}
 	for obstacle := w.prepare(ctx, due, marks); obstacle != ""; obstacle = w.prepare(ctx, due, marks) {
 		w.waitFor(ctx, obstacle)
 		if !w.sleep(ctx, checkEvery) {
 			return ctx.Err()
 		}
+	}
+	if err := w.copies.discardAbandoned(w.host.Store); err != nil {
+		return err
 	}
 	w.waitFor(ctx, "the rewrite of its search index")
 	if err := w.host.Workers.Indexer.Sync(ctx); err != nil {
@@ -199,23 +226,20 @@ func (w *worker) rewrite(ctx context.Context, due batch) error {
 }
 
 // waitFor reports what the pass is waiting for. The pass does not depend on the report.
-func (w *worker) waitFor(ctx context.Context, what string) { _ = w.report(ctx, w.progress.Index, what) }
+func (w *Worker) waitFor(ctx context.Context, what string) { _ = w.report(ctx, w.progress.Index, what) }
 
-// report stores the node's progress, if it has changed.
-func (w *worker) report(ctx context.Context, index uint64, waitsFor string) error {
+// report stores the node's progress, if it has changed. Only an index above the last known one can raise it.
+func (w *Worker) report(ctx context.Context, index uint64, waitsFor string) error {
 	next := record.ExpungeProgress{Server: w.host.Server, Index: index, WaitsFor: waitsFor}
-	body, err := json.Marshal(next)
-	if err != nil || next == w.progress {
-		return err
+	if next == w.progress {
+		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, controlTimeout)
-	defer cancel()
-	_, err = w.table.Update(ctx, w.key.Subject, record.RequestID{}, func(r record.Reader) (record.Mutation, error) {
-		old, _, err := r.Get(w.key)
-		return record.Mutation{
-			Reads:  []record.Read{{Key: w.key, Version: old.Version}},
-			Writes: []record.Write{{Key: w.key, Version: old.Version + 1, Body: body}},
-		}, err
+	raises := index > w.progress.Index
+	err := w.update(ctx, func(stored record.ExpungeProgress) (record.ExpungeProgress, bool) {
+		if !raises {
+			next.Index = min(index, stored.Index)
+		}
+		return next, true
 	})
 	if err == nil {
 		w.progress = next

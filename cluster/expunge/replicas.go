@@ -16,7 +16,7 @@ const prepared = math.MaxUint64
 
 // prepare performs steps 1 and 2 as far as it can, and returns the first thing that it must wait for, if any. marks has
 // the log index that each replica had reached when the pass first found it current.
-func (w *worker) prepare(ctx context.Context, due batch, marks map[*shard.Replica]uint64) (first string) {
+func (w *Worker) prepare(ctx context.Context, due batch, marks map[*shard.Replica]uint64) (first string) {
 	if w.host.Disk.IsReadOnly() {
 		return "disk space"
 	}
@@ -43,7 +43,7 @@ func (w *worker) prepare(ctx context.Context, due batch, marks map[*shard.Replic
 }
 
 // prepareReplica trims a replica's log once its state has nothing of the erased people, or returns what prevents that.
-func (w *worker) prepareReplica(ctx context.Context, r *shard.Replica, due batch, mark uint64) (string, error) {
+func (w *Worker) prepareReplica(ctx context.Context, r *shard.Replica, due batch, mark uint64) (string, error) {
 	if mark == 0 {
 		return "its replica to catch up with a leader", nil
 	}
@@ -93,7 +93,7 @@ func hasEventsUntil(ctx context.Context, r *shard.Replica, until time.Time) (boo
 
 // hasReplayedLog reports whether a replica has a log from the very first entry, which a pass would have trimmed. A new
 // replica receives that, with the erased people in it, if its leader has not finished its own pass.
-func (w *worker) hasReplayedLog(r *shard.Replica) bool {
+func (w *Worker) hasReplayedLog(r *shard.Replica) bool {
 	if r == nil || r.State.Floor() <= replayedFrom {
 		return false
 	}

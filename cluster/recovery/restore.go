@@ -218,9 +218,18 @@ func chainsOf(
 	return chains, nil
 }
 
-// loadShard loads a shard into a store up to a cut. It resumes where an earlier attempt stopped.
+// loadShard loads a shard into a store up to a cut. It resumes where an earlier attempt stopped. The archive verifies
+// the name and the SHA-256 of each part, so their records are not decoded.
 func loadShard(
 	ctx context.Context, store *storage.Store, chain archive.Contents, to archive.ShardCut,
+) (*storage.Shard, error) {
+	return loadShardWith(ctx, store, chain, to, (*storage.Importer).AddVerified)
+}
+
+// loadShardWith is like loadShard, and imports each part with add.
+func loadShardWith(
+	ctx context.Context, store *storage.Store, chain archive.Contents, to archive.ShardCut,
+	add func(importer *storage.Importer, number int, part []byte) error,
 ) (*storage.Shard, error) {
 	state, err := store.Shard(storage.ShardID(to.Shard), to.Low, to.High)
 	if err != nil {
@@ -234,7 +243,7 @@ func loadShard(
 		missing := importer.Missing()
 		for part, err := range chain.Parts(ctx, missing) {
 			if err == nil {
-				err = importer.Add(missing[0], part)
+				err = add(importer, missing[0], part)
 			}
 			missing = missing[1:]
 			if err != nil {

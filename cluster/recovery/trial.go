@@ -85,7 +85,7 @@ func (t Trial) Restore(ctx context.Context, chain archive.Contents, to archive.S
 	}
 	store, err := storage.Open(filepath.Join(t.Dir, trialDir), options)
 	if err == nil {
-		_, err = loadShard(ctx, store, chain, to)
+		_, err = loadShardWith(ctx, store, chain, to, (*storage.Importer).Add) // which checks every record
 		err = errors.Join(err, store.Close())
 	}
 	return errors.Join(err, t.Clean())

@@ -59,7 +59,7 @@ func (c *copyProgress) connected() {
 func (c *copyProgress) note(now time.Time, p transfer.Progress) (stalled bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if p.Received > c.pulled.Received || p.Index != c.pulled.Index {
+	if p.Received > c.pulled.Received || p.Arriving > c.pulled.Arriving || p.Index != c.pulled.Index {
 		c.advanced = now
 	}
 	if p.Index != c.pulled.Index {

@@ -90,3 +90,16 @@ func TestOnlyTheClaimOfACopyOutlastsSilence(t *testing.T) {
 		}
 	}
 }
+
+func TestALargePartIsProgressWhileItArrives(t *testing.T) {
+	var c copyProgress
+	now := time.Unix(1, 0)
+	c.begin(now, 100)
+	for i, arriving := range []uint64{4, 8, 12, 12, 12} { // the last two are retries that get no further
+		now = now.Add(CopyStallTimeout * 2 / 3)
+		c.note(now, transfer.Progress{Index: 120, BytesTotal: 1000, Arriving: arriving})
+		if status, _ := c.observe(now, replicaPosition{}); status.Stalled != (i == 4) {
+			t.Errorf("report %d: stalled is %v", i, status.Stalled)
+		}
+	}
+}

@@ -146,6 +146,7 @@ type BackgroundWork struct {
 	Scheduler *background.Scheduler
 	Indexer   *indexer.Indexer
 	Recalled  candidates.RecallIndexing
+	Expunger  Expunger // if nil, shards are not copied as layers
 	searches  candidates.Gate
 }
 

@@ -65,7 +65,7 @@ func newMetrics() Metrics {
 			Help: "Elections that this node started before the election timeout, because a majority had lost the leader.",
 		}),
 		pulledBytes: prometheus.NewGaugeVec(prometheus.GaugeOpts{
-			Name: "vertebra_cluster_snapshot_pulled_bytes", Help: "Uncompressed bytes received in the shard's latest snapshot transfer.",
+			Name: "vertebra_cluster_snapshot_pulled_bytes", Help: "Bytes received in the shard's latest snapshot transfer.",
 		}, []string{"shard"}),
 		slowApplies: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "vertebra_cluster_slow_applies_total", Help: "Batches of log entries that took a second or more to apply.",

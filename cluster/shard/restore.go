@@ -12,6 +12,7 @@ import (
 
 	"vertebra/cluster/background"
 	"vertebra/cluster/transfer"
+	"vertebra/consensus"
 	"vertebra/consensus/transport"
 	"vertebra/storage"
 )
@@ -33,6 +34,9 @@ func (r *Replica) ReplaceState(atLeast uint64) (err error) {
 	defer func() { hop.End(err) }()
 	r.copying.begin(r.Clock.Base.Now(), atLeast)
 	defer func() { r.copying.end(r.Clock.Base.Now(), err == nil) }()
+	if expunger := r.Host.Workers.Expunger; expunger != nil {
+		defer expunger.BeginCopy(r.ID)()
+	}
 	importer, manifest, err := r.pull(atLeast)
 	if err != nil {
 		return err
@@ -43,6 +47,9 @@ func (r *Replica) ReplaceState(atLeast uint64) (err error) {
 	}
 	defer r.Host.Workers.Indexer.Resume(&r.Indexing)
 	_, err = importer.Commit(nil)
+	if errors.Is(err, storage.ErrInstalling) { // only a restart can complete it
+		return fmt.Errorf("%w: %w", consensus.ErrFailed, err)
+	}
 	if err != nil {
 		return fmt.Errorf("cluster: shard %d: %w", r.ID, err)
 	}
@@ -58,7 +65,8 @@ func (r *Replica) ReplaceState(atLeast uint64) (err error) {
 			return err
 		}
 	}
-	r.Host.Log.Info("installed a snapshot from another node", "shard", r.ID, "index", manifest.Index, "bytes", manifest.Bytes())
+	r.Host.Log.Info("installed a snapshot from another node", "shard", r.ID, "index", manifest.Index, "bytes", manifest.Bytes(),
+		"layers", manifest.Layered)
 	r.AdvanceVisible()
 	return nil
 }
@@ -71,13 +79,13 @@ var errCopyStalled = errors.New("cluster: the snapshot transfer has stalled")
 func (r *Replica) pull(atLeast uint64) (*storage.Importer, storage.Manifest, error) {
 	ctx, abandon := context.WithCancelCause(r.Ctx)
 	defer abandon(nil)
-	from := &SnapshotSources{Replica: r}
+	from, layers := &SnapshotSources{Replica: r}, &layerChoice{replica: r}
 	defer r.Host.pulls.move(r.ID, "")
 	gauge := r.Host.Counts.pulledBytes.WithLabelValues(strconv.Itoa(int(r.ID)))
 	return transfer.Pull(ctx, from.dial, r.Host.Store, transfer.PullRequest{
 		Shard: storage.ShardID(r.ID), MinIndex: atLeast, Clock: r.Clock.Base, Logger: r.Host.Log,
 		Cores: r.Host.Workers.Scheduler.CopyCores, HasRoom: func() bool { return !r.Host.Disk.IsReadOnly() },
-		HasAlternative: from.hasAlternative, IsSlow: from.isSlow,
+		HasAlternative: from.hasAlternative, IsSlow: from.isSlow, Layers: layers.wanted, Admit: layers.admit,
 		NewPace: func() func(context.Context) error { return r.Host.Workers.Scheduler.Worker(background.Copy).Pace },
 	}, func(p transfer.Progress) {
 		from.recordProgress(p)
@@ -105,7 +113,7 @@ type SnapshotSources struct {
 // recordProgress penalises the current source if it returned an error or is making no progress.
 func (s *SnapshotSources) recordProgress(p transfer.Progress) {
 	s.rates.note(p)
-	if p.LastErr == nil {
+	if p.LastErr == nil || errors.Is(p.LastErr, ErrNotAdmitted) {
 		return
 	}
 	if errors.Is(p.LastErr, transfer.ErrSlow) {

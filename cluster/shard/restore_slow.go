@@ -11,7 +11,7 @@ const (
 	// A source that has not been tried is expected to send at the copy rate divided by untriedDivisor.
 	untriedDivisor = 4
 	// switchMargin is how many times faster another source must send the whole shard than the current one sends the
-	// rest. The other must first scan the shard, and writes may have changed every part that has arrived.
+	// rest. The other has different tables, so all that has arrived is lost.
 	switchMargin = 4
 )
 

@@ -63,7 +63,7 @@ func serveBench(s *Source, l net.Listener) {
 	if err != nil {
 		return
 	}
-	head := make([]byte, len(request{testShard, 0}.encode()))
+	head := make([]byte, len(request{shard: testShard}.encode()))
 	if _, err := conn.Read(head); err != nil {
 		return
 	}

@@ -61,14 +61,16 @@ var impatient = Timing{KeepaliveInterval: 20 * time.Millisecond, IOTimeout: 150 
 
 // Whichever frame breaks, in either direction, the second connection completes the pull with the right state, and no
 // patient data is logged.
-func TestBrokenAtEveryFrame(t *testing.T) {
+func TestBrokenAtEveryFrame(t *testing.T) { inBothForms(t, breakEveryFrame) }
+
+func breakEveryFrame(t *testing.T, request PullRequest) {
 	from := newReplica(t, 40)
 	var log logBuffer
 	for _, side := range []string{"source", "receiver"} {
 		for how := cutBefore; how <= cutAfter; how++ {
 			struckAll := false
 			for at := int64(0); !struckAll; at++ {
-				struckAll = brokenOnce(t, from, &log, side, how, at) == 0
+				struckAll = brokenOnce(t, from, request, &log, side, how, at) == 0
 				if at > 100 {
 					t.Fatal("no pull has so many frames")
 				}
@@ -81,10 +83,10 @@ func TestBrokenAtEveryFrame(t *testing.T) {
 }
 
 // brokenOnce returns how many connections broke.
-func brokenOnce(t *testing.T, from *replica, log *logBuffer, side string, how damage, at int64) int64 {
+func brokenOnce(t *testing.T, from *replica, request PullRequest, log *logBuffer, side string, how damage, at int64) int64 {
 	t.Helper()
 	to := newReplica(t, 3)
-	source := NewSource(SourceConfig{Open: from.snapshot, Logger: log.logger()})
+	source := NewSource(SourceConfig{Open: from.snapshot, OpenLayers: from.layers, Logger: log.logger()})
 	var struck atomic.Int64
 	d := &pipeDialer{source: source, peer: "n2", wrap: func(n int, a, b net.Conn) (net.Conn, net.Conn) {
 		switch {
@@ -96,7 +98,6 @@ func brokenOnce(t *testing.T, from *replica, log *logBuffer, side string, how da
 		}
 		return a, b
 	}}
-	request := quick()
 	request.Logger = log.logger()
 	i, m, err := Pull(t.Context(), d.dial, to.store, request, nil)
 	must(t, err)
@@ -118,7 +119,9 @@ type connFault struct {
 
 // After any series of connection faults, a pull either yields the right state or fails. Each pull runs on a fake clock,
 // so a hang is cheap and a busy machine causes no timeouts.
-func TestRepeatedConnectionFaults(t *testing.T) {
+func TestRepeatedConnectionFaults(t *testing.T) { inBothForms(t, breakRepeatedly) }
+
+func breakRepeatedly(t *testing.T, request PullRequest) {
 	var equal, failed, struck atomic.Int64
 	property.Check(t, func(r *rapid.T) {
 		accidents := rapid.SliceOfN(rapid.Custom(func(r *rapid.T) connFault {
@@ -128,7 +131,7 @@ func TestRepeatedConnectionFaults(t *testing.T) {
 			}
 		}), 1, 6).Draw(r, "accidents")
 		var err error
-		bubble(t, func(t *testing.T) { err = brokenBy(t, accidents, &struck) })
+		bubble(t, func(t *testing.T) { err = brokenBy(t, request, accidents, &struck) })
 		switch {
 		case errors.Is(err, context.DeadlineExceeded):
 			r.Fatalf("%v: never ended: %v", accidents, err)
@@ -146,9 +149,9 @@ func TestRepeatedConnectionFaults(t *testing.T) {
 }
 
 // brokenBy runs a pull whose first connections suffer the given faults, and returns its error.
-func brokenBy(t *testing.T, accidents []connFault, struck *atomic.Int64) error {
+func brokenBy(t *testing.T, request PullRequest, accidents []connFault, struck *atomic.Int64) error {
 	from, to := newReplica(t, 40), newReplica(t, 0)
-	source := NewSource(SourceConfig{Open: from.snapshot, Timing: impatient})
+	source := NewSource(SourceConfig{Open: from.snapshot, OpenLayers: from.layers, Timing: impatient})
 	d := &pipeDialer{source: source, peer: "n2", wrap: func(n int, a, b net.Conn) (net.Conn, net.Conn) {
 		if n >= len(accidents) {
 			return a, b
@@ -161,7 +164,6 @@ func brokenBy(t *testing.T, accidents []connFault, struck *atomic.Int64) error {
 		}
 		return a, b
 	}}
-	request := quick()
 	request.Timing = impatient
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

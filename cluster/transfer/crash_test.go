@@ -13,11 +13,11 @@ import (
 )
 
 // pullSome cancels a pull after the given number of parts.
-func pullSome(t *testing.T, d *pipeDialer, to *replica, parts int) Progress {
+func pullSome(t *testing.T, d *pipeDialer, to *replica, request PullRequest, parts int) Progress {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	var last Progress
-	_, _, err := Pull(ctx, d.dial, to.store, quick(), func(p Progress) {
+	_, _, err := Pull(ctx, d.dial, to.store, request, func(p Progress) {
 		last = p
 		if p.Parts >= parts {
 			cancel()
@@ -30,20 +30,22 @@ func pullSome(t *testing.T, d *pipeDialer, to *replica, parts int) Progress {
 }
 
 // Parts reported as received survive a power failure, and only the others are sent again.
-func TestReceiverCrash(t *testing.T) {
+func TestReceiverCrash(t *testing.T) { inBothForms(t, crashReceiver) }
+
+func crashReceiver(t *testing.T, request PullRequest) {
 	from := newReplica(t, 40)
 	d := &pipeDialer{source: newSource(t, from, nil), peer: "n2"}
 	for seed := range uint64(10) {
 		fs := storage.NewCrashableMemFS()
 		to := openReplica(t, fs)
-		before := pullSome(t, d, to, 2)
+		before := pullSome(t, d, to, request, 2)
 		d.all.Wait()
 		dark := storage.CrashClone(fs, int(seed*11), seed)
 		must(t, to.store.Close())
 
 		to = openReplica(t, dark)
 		var seen []Progress
-		i, m, err := Pull(t.Context(), d.dial, to.store, quick(), func(p Progress) { seen = append(seen, p) })
+		i, m, err := Pull(t.Context(), d.dial, to.store, request, func(p Progress) { seen = append(seen, p) })
 		must(t, err)
 		if seen[0].Parts < before.Parts || seen[0].Bytes < before.Bytes {
 			t.Fatalf("%d parts were there, %d are after a crash", before.Parts, seen[0].Parts)
@@ -84,12 +86,14 @@ func TestSourceCrash(t *testing.T) {
 }
 
 // Entries applied during a pull do not affect the transferred state.
-func TestApplyDuringPull(t *testing.T) {
+func TestApplyDuringPull(t *testing.T) { inBothForms(t, applyDuringPull) }
+
+func applyDuringPull(t *testing.T, request PullRequest) {
 	from := newReplica(t, 40)
 	d := &pipeDialer{source: newSource(t, from, nil), peer: "n2"}
 	for range 5 {
 		to := newReplica(t, 0)
-		i, m, err := Pull(t.Context(), d.dial, to.store, quick(), func(p Progress) {
+		i, m, err := Pull(t.Context(), d.dial, to.store, request, func(p Progress) {
 			from.apply(t, from.shard.AppliedIndex()+5)
 			must(t, from.store.Flush())
 		})

@@ -65,6 +65,11 @@ func (l *frameConn) send(k kind, head, content []byte, pace func(bytes int) erro
 	if err := l.write(k, binary.AppendUvarint(head, uint64(len(content)))); err != nil {
 		return err
 	}
+	return l.sendChunks(content, pace)
+}
+
+// sendChunks writes content in chunks, all but the last of which are full. It calls pace before each.
+func (l *frameConn) sendChunks(content []byte, pace func(bytes int) error) error {
 	for len(content) > 0 {
 		n := min(len(content), chunkBytes)
 		if err := pace(n); err != nil {
@@ -150,29 +155,67 @@ func (l *frameConn) readAny() (kind, error) {
 	return kind(header[0]), nil
 }
 
-// readMessage reads the chunks of a message of the given size.
-func (l *frameConn) readMessage(size, limit uint64) ([]byte, error) {
+// readMessage returns a message of the given size.
+func (l *frameConn) readMessage(size, limit uint64) (content []byte, err error) {
+	err = l.readSized(size, limit, func(chunk []byte) error {
+		content = append(content, chunk...)
+		return nil
+	})
+	return content, err
+}
+
+// readSized passes the chunks of a message of the given size to each.
+func (l *frameConn) readSized(size, limit uint64, each func(chunk []byte) error) error {
 	if size > limit {
-		return nil, fmt.Errorf("%w: message of %d bytes exceeds the limit of %d", ErrProtocol, size, limit)
+		return fmt.Errorf("%w: message of %d bytes exceeds the limit of %d", ErrProtocol, size, limit)
 	}
-	content := make([]byte, 0, size)
-	for uint64(len(content)) < size {
+	for left := size; left > 0; {
 		began := l.clock.Now()
 		k, chunk, err := l.read()
 		if err != nil {
-			return nil, err
+			return err
 		}
-		if k != kindChunk || len(chunk) == 0 || uint64(len(chunk)) > size-uint64(len(content)) {
-			return nil, fmt.Errorf("%w: frame of kind %d, %d bytes, within a message", ErrProtocol, k, len(chunk))
+		if k != kindChunk || len(chunk) == 0 || uint64(len(chunk)) > left {
+			return fmt.Errorf("%w: frame of kind %d, %d bytes, within a message", ErrProtocol, k, len(chunk))
 		}
-		content = append(content, chunk...)
-		if len(chunk) < chunkBytes && uint64(len(content)) < size {
+		left -= uint64(len(chunk))
+		if len(chunk) < chunkBytes && left > 0 {
 			// Only the last chunk is short, so the announced size is corrupt.
-			return nil, fmt.Errorf("%w: %d bytes where %d were announced", ErrProtocol, len(content), size)
+			return fmt.Errorf("%w: %d bytes where %d were announced", ErrProtocol, size-left, size)
 		}
 		if err := l.meter.note(len(chunk), l.clock.Now().Sub(began)); err != nil {
-			return nil, err
+			return err
+		}
+		if err := each(chunk); err != nil {
+			return err
 		}
 	}
-	return content, nil
+	return nil
+}
+
+// readToEnd passes the chunks of a message that ends with kindEnd to each.
+func (l *frameConn) readToEnd(limit uint64, each func(chunk []byte) error) error {
+	ready := false // after a short chunk, the source has to read or rewrite the next piece
+	for {
+		began := l.clock.Now()
+		k, chunk, err := l.read()
+		if err != nil {
+			return err
+		}
+		if k == kindEnd && len(chunk) == 0 {
+			return nil
+		}
+		if k != kindChunk || len(chunk) == 0 || uint64(len(chunk)) > limit {
+			return fmt.Errorf("%w: frame of kind %d, %d bytes, within a table", ErrProtocol, k, len(chunk))
+		}
+		if ready {
+			if err := l.meter.note(len(chunk), l.clock.Now().Sub(began)); err != nil {
+				return err
+			}
+		}
+		limit, ready = limit-uint64(len(chunk)), len(chunk) == chunkBytes
+		if err := each(chunk); err != nil {
+			return err
+		}
+	}
 }

@@ -96,13 +96,13 @@ func TestDisconnectDuringBuild(t *testing.T) {
 		source := newSource(t, from, func(c *SourceConfig) { scanAt(c, rate) })
 		d := &pipeDialer{source: source, peer: "n2"}
 		start := time.Now()
-		conn, err := d.dial(t.Context(), request{testShard, 0}.encode())
+		conn, err := d.dial(t.Context(), request{shard: testShard}.encode())
 		must(t, err)
 		time.Sleep(5 * time.Second)
 		must(t, conn.Close())
 		d.all.Wait()
 		expectHeld(t, source, 1, 0)
-		end := stuck(t, d, request{testShard, 0})
+		end := stuck(t, d, request{shard: testShard})
 		whole := time.Since(start)
 		if want := from.snapshotBytes(t) * uint64(time.Second) / rate; whole < 10*time.Second || uint64(whole) > want*11/10 {
 			t.Errorf("the manifest was there after %v of %v", whole, time.Duration(want))
@@ -110,7 +110,7 @@ func TestDisconnectDuringBuild(t *testing.T) {
 		end()
 		d.all.Wait()
 
-		conn, err = d.dial(t.Context(), request{testShard, 0}.encode())
+		conn, err = d.dial(t.Context(), request{shard: testShard}.encode())
 		must(t, err)
 		l := newFrameConn(conn, Timing{}.withDefaults(), systemClock{})
 		must(t, l.write(kindWant, []byte{0}))

@@ -8,9 +8,9 @@ import (
 	"vertebra/storage"
 )
 
-// version is the first byte of a request. A source rejects any other version, and the pull retries until both nodes are
-// upgraded.
-const version = 1
+// The first byte of a request asks for a snapshot or for layers. A source rejects a version that it does not know, and
+// the pull retries until both nodes are upgraded.
+const snapshotVersion, layersVersion = 1, 2
 
 // kind is the type of a frame.
 type kind byte
@@ -24,6 +24,8 @@ const (
 	kindChunk                     // from the source: a piece of the current message
 	kindWant                      // from the receiver: the number of a part
 	kindDone                      // from the receiver when finished; echoed by the source
+	kindTable                     // from the source: the number of a part of layers; chunks and kindEnd follow
+	kindEnd                       // from the source: the end of a part of layers
 )
 
 const (
@@ -36,6 +38,8 @@ const (
 	// maxPartBytes limits a part on the wire. A part ends, at the latest, with the record that takes it to 32 MiB
 	// uncompressed.
 	maxPartBytes = 96 << 20
+	// maxTableBytes limits a part of layers, which is never held in memory. No compaction writes a table of this size.
+	maxTableBytes = 4 << 30
 	// maxWanted is the maximum number of part requests that a source queues. Older releases have the same limit.
 	maxWanted = 8
 	// inTransit is the number of parts that a receiver requests besides those being built: one is being sent and one
@@ -55,15 +59,19 @@ func workers(cores func() int) int {
 type request struct {
 	shard   storage.ShardID
 	atLeast uint64
+	layers  bool
 }
 
 func (r request) encode() []byte {
-	b := binary.AppendUvarint([]byte{version}, uint64(r.shard))
-	return binary.AppendUvarint(b, r.atLeast)
+	b := []byte{snapshotVersion}
+	if r.layers {
+		b[0] = layersVersion
+	}
+	return binary.AppendUvarint(binary.AppendUvarint(b, uint64(r.shard)), r.atLeast)
 }
 
 func decodeRequest(b []byte) (request, error) {
-	if len(b) == 0 || b[0] != version {
+	if len(b) == 0 || b[0] != snapshotVersion && b[0] != layersVersion {
 		return request{}, ErrVersion
 	}
 	var numbers [2]uint64
@@ -71,7 +79,7 @@ func decodeRequest(b []byte) (request, error) {
 	if !ok || len(rest) > 0 || numbers[0] > 1<<16-1 {
 		return request{}, fmt.Errorf("%w: head", ErrProtocol)
 	}
-	return request{shard: storage.ShardID(numbers[0]), atLeast: numbers[1]}, nil
+	return request{shard: storage.ShardID(numbers[0]), atLeast: numbers[1], layers: b[0] == layersVersion}, nil
 }
 
 // decodeUvarints decodes len(numbers) uvarints from b.

@@ -20,6 +20,11 @@ type PullRequest struct {
 	// MinIndex is the minimum log index of the snapshot.
 	MinIndex uint64
 
+	// If set, Layers reports whether the next connection asks for layers instead of a snapshot.
+	Layers func() bool
+	// If set, Admit is called with each new manifest, before any of its parts is stored. An error ends the connection.
+	Admit func(context.Context, *storage.Manifest) error
+
 	// If set, Cores returns the number of parts that may be checked at once. It is called for each connection.
 	Cores func() int
 	// If set, NewPace is called as the check of a part begins. The check calls the result after each stride and at its
@@ -46,14 +51,17 @@ type PullRequest struct {
 	Logger *slog.Logger // if nil, nothing is logged
 }
 
-// Progress reports the progress of a pull. Bytes counts uncompressed keys and values. Received counts part bytes on the
-// wire, including parts that were fetched more than once.
+// Progress reports the progress of a pull. Bytes counts like [storage.Manifest.Bytes]. Received counts the stored parts'
+// bytes on the wire, including parts that were fetched more than once.
 type Progress struct {
 	Index             uint64 // the snapshot's index; 0 until the manifest arrives
 	Parts, PartsTotal int
 	Bytes, BytesTotal uint64
 	Received          uint64
-	Connections       int
+	// Arriving is the most that has arrived of any part since one was last stored. A large table takes long at a low
+	// rate, and this shows that it advances.
+	Arriving    uint64
+	Connections int
 	// LastErr is the error that has just ended a connection, and is nil in every other report.
 	LastErr error
 }
@@ -61,8 +69,8 @@ type Progress struct {
 // Pull fetches a snapshot of a shard into store and returns a complete importer for the caller to commit.
 //
 // Pull reconnects with backoff until ctx is done, and dial may choose a different source each time. Parts on disk are
-// reused if the source's snapshot has identical ones, which is always so at the same log index. A later Pull reuses
-// them too, even after a crash.
+// reused if the source has identical ones. For snapshots that is always so at the same log index, and for layers while
+// the same process has the same tables. A later Pull reuses them too, even after a crash.
 //
 // Pull returns early if a retry cannot help: on storage.ErrOutOfOrder (the store is ahead of the snapshot),
 // storage.ErrShardRange, ErrReplaced (the caller must not run two pulls of one shard) and any local disk error. On
@@ -70,7 +78,7 @@ type Progress struct {
 // and the last failure.
 //
 // dial opens a stream to [Source.Serve] with the given header. If progress is not nil, it is called on the caller's
-// goroutine after each manifest, part and failure, and must not block.
+// goroutine after each manifest, part and failure, and during a large part. It must not block.
 func Pull(ctx context.Context, dial func(ctx context.Context, head []byte) (net.Conn, error), store *storage.Store, request PullRequest, progress func(Progress)) (*storage.Importer, storage.Manifest, error) {
 	request.Timing = request.Timing.withDefaults()
 	request.Backoff = cmp.Or(request.Backoff, 100*time.Millisecond)

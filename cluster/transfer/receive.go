@@ -11,34 +11,37 @@ import (
 	"vertebra/storage"
 )
 
-// receiveSession is the receiver's side of one connection. A separate goroutine reads from it, so that the source does not
-// mistake a slow disk for a dead connection. Others check the parts, and the caller's goroutine stores them. The window
-// bounds the buffered data.
+// receiveSession is the receiver's side of one connection. One goroutine reads from it and writes the parts to
+// temporary files. Others sync and check them, so that the source does not mistake a slow disk for a dead connection.
+// The caller's goroutine adds them to the import.
 type receiveSession struct {
 	*pullState
 	line *frameConn
 	// window is the maximum number of parts that are requested but not yet stored.
-	window  int
-	parts   chan receivedPart
-	checked chan checkedPart
+	window         int
+	parts, checked chan receivedPart
+	// arriving receives how much has arrived of a large part.
+	arriving chan uint64
+	// staged has every part of the connection. It belongs to the reading goroutine until that ends.
+	staged []*storage.StagedPart
 }
 
-// checkedPart is the result of checking a received part of the given size.
-type checkedPart struct {
-	part  storage.CheckedPart
-	bytes int
+// receivedPart is a part with its size on the wire, and later the result of its check.
+type receivedPart struct {
+	*storage.StagedPart
+	bytes uint64
 	err   error
 }
 
-type receivedPart struct {
-	number  int
-	content []byte
-}
+// reportBytes is how much of a part arrives between two reports of progress.
+const reportBytes = 1 << 20
 
 // connect pulls over one connection. It returns nil once all parts are stored.
 func (p *pullState) connect(ctx context.Context) error {
 	p.state.Connections++
-	conn, err := p.dial(ctx, request{p.request.Shard, p.request.MinIndex}.encode())
+	asked := request{shard: p.request.Shard, atLeast: p.request.MinIndex}
+	asked.layers = p.request.Layers != nil && p.request.Layers()
+	conn, err := p.dial(ctx, asked.encode())
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrLost, err)
 	}
@@ -47,12 +50,14 @@ func (p *pullState) connect(ctx context.Context) error {
 	defer end(nil)
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	l := newFrameConn(conn, p.request.Timing, p.request.Clock)
+	r := &receiveSession{pullState: p, line: l, checked: make(chan receivedPart), arriving: make(chan uint64, 1)}
+	defer r.discardStaged()
 	var all group
 	defer all.Wait()
 	defer func() { _ = conn.Close() }()
 	defer end(nil)
 	all.start(end, func() error { l.sendKeepalives(ctx); return nil })
-	if err := p.begin(l); err != nil {
+	if err := p.begin(ctx, l, asked); err != nil {
 		return err
 	}
 	l.stallTimeout = p.request.Timing.StallTimeout // not applied to the manifest, which needs a full scan
@@ -61,7 +66,7 @@ func (p *pullState) connect(ctx context.Context) error {
 	}
 	p.report(p.state)
 	cores := workers(p.request.Cores)
-	r := &receiveSession{pullState: p, line: l, window: cores + inTransit, checked: make(chan checkedPart)}
+	r.window = cores + inTransit
 	r.parts = make(chan receivedPart, r.window)
 	all.start(end, r.readParts)
 	for range cores {
@@ -70,8 +75,15 @@ func (p *pullState) connect(ctx context.Context) error {
 	return r.fetch(ctx, caller)
 }
 
+// discardStaged removes the parts that were not stored. The connection's goroutines must have ended.
+func (r *receiveSession) discardStaged() {
+	for _, part := range r.staged {
+		part.Discard()
+	}
+}
+
 // begin reads the manifest and starts or resumes the import.
-func (p *pullState) begin(l *frameConn) error {
+func (p *pullState) begin(ctx context.Context, l *frameConn, asked request) error {
 	k, body, err := l.read()
 	if err != nil {
 		return err
@@ -90,10 +102,17 @@ func (p *pullState) begin(l *frameConn) error {
 		return err
 	case m.Shard != p.request.Shard:
 		return fmt.Errorf("%w: manifest of shard %d", ErrProtocol, m.Shard)
+	case m.Layered && !asked.layers:
+		return fmt.Errorf("%w: layers in place of a snapshot", ErrProtocol)
 	case m.Index < p.request.MinIndex:
 		return &RemoteError{Reason: ErrBehind, Index: m.Index}
 	case p.importer != nil && bytes.Equal(encoded, p.encoded):
 		return nil
+	}
+	if p.request.Admit != nil {
+		if err := p.request.Admit(ctx, &m); err != nil {
+			return err
+		}
 	}
 	importer, err := p.store.Import(m)
 	if errors.Is(err, storage.ErrBeforeSplit) { // force the source to take a newer snapshot
@@ -124,7 +143,7 @@ func (p *pullState) updateProgress() {
 func (r *receiveSession) fetch(ctx, caller context.Context) error {
 	missing := r.importer.Missing()
 	asked := 0
-	for added := 0; added < len(missing); added++ {
+	for added := 0; added < len(missing); {
 		if caller.Err() != nil {
 			return context.Cause(caller)
 		}
@@ -139,6 +158,10 @@ func (r *receiveSession) fetch(ctx, caller context.Context) error {
 			if err := r.add(part); err != nil {
 				return err
 			}
+			added++
+		case bytes := <-r.arriving:
+			r.state.Arriving = max(r.state.Arriving, bytes)
+			r.report(r.state)
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
@@ -164,12 +187,12 @@ func (r *receiveSession) checkParts(ctx context.Context) {
 		select {
 		case received := <-r.parts:
 			pace := r.request.NewPace()
-			part, err := r.importer.Check(received.number, received.content, func(int) error { return pace(ctx) })
+			received.err = received.Check(func(int) error { return pace(ctx) })
 			if pace(ctx) != nil {
 				return // an interrupted check says nothing about the part or the disk
 			}
 			select {
-			case r.checked <- checkedPart{part, len(received.content), err}:
+			case r.checked <- received:
 			case <-ctx.Done():
 			}
 		case <-ctx.Done():
@@ -179,13 +202,13 @@ func (r *receiveSession) checkParts(ctx context.Context) {
 }
 
 // add stores a part that has passed its check.
-func (r *receiveSession) add(checked checkedPart) error {
+func (r *receiveSession) add(checked receivedPart) error {
 	if r.request.HasRoom != nil && !r.request.HasRoom() {
 		return localError{storage.ErrNoSpace}
 	}
 	err := checked.err
 	if err == nil {
-		err = r.importer.AddChecked(checked.part)
+		err = checked.Keep()
 	}
 	if errors.Is(err, storage.ErrPart) {
 		r.damaged++
@@ -195,7 +218,7 @@ func (r *receiveSession) add(checked checkedPart) error {
 		return localError{err}
 	}
 	r.damaged = 0
-	r.state.Received += uint64(checked.bytes)
+	r.state.Received, r.state.Arriving = r.state.Received+checked.bytes, 0
 	r.updateProgress()
 	r.report(r.state)
 	return nil
@@ -211,21 +234,51 @@ func (r *receiveSession) readParts() error {
 		case k == kindDone:
 			return errDone
 		}
-		var numbers [2]uint64
-		rest, ok := decodeUvarints(body, numbers[:])
-		if k != kindPart || !ok || len(rest) > 0 || numbers[0] >= uint64(len(r.manifest.Parts)) {
-			return fmt.Errorf("%w: frame of kind %d for a part", ErrProtocol, k)
-		}
-		// Apart from a table's fixed blocks, storage overhead is smaller than the keys and values.
-		limit := min(maxPartBytes, 2*r.manifest.Parts[numbers[0]].Bytes+1<<20)
-		content, err := r.line.readMessage(numbers[1], limit)
+		part, err := r.readPart(k, body)
 		if err != nil {
 			return err
 		}
 		select {
-		case r.parts <- receivedPart{int(numbers[0]), content}:
+		case r.parts <- part:
 		default:
 			return fmt.Errorf("%w: more parts than were asked for", ErrProtocol)
 		}
 	}
+}
+
+// readPart writes the part that begins with the given frame to a temporary file.
+func (r *receiveSession) readPart(k kind, head []byte) (part receivedPart, err error) {
+	expected, fields := kindPart, make([]uint64, 2) // the number and the size
+	if r.manifest.Layered {
+		expected, fields = kindTable, fields[:1]
+	}
+	rest, ok := decodeUvarints(head, fields)
+	if k != expected || !ok || len(rest) > 0 || fields[0] >= uint64(len(r.manifest.Parts)) {
+		return part, fmt.Errorf("%w: frame of kind %d for a part", ErrProtocol, k)
+	}
+	part.StagedPart, err = r.importer.Stage(int(fields[0]))
+	if err != nil {
+		return part, localError{err}
+	}
+	r.staged = append(r.staged, part.StagedPart)
+	write := func(chunk []byte) error {
+		if err := part.Append(chunk); err != nil {
+			return localError{err}
+		}
+		part.bytes += uint64(len(chunk))
+		if part.bytes%reportBytes < uint64(len(chunk)) {
+			select {
+			case r.arriving <- part.bytes:
+			default:
+			}
+		}
+		return nil
+	}
+	if r.manifest.Layered {
+		err = r.line.readToEnd(maxTableBytes, write)
+	} else {
+		// Apart from a table's fixed blocks, storage overhead is smaller than the keys and values.
+		err = r.line.readSized(fields[1], min(maxPartBytes, 2*r.manifest.Parts[fields[0]].Bytes+1<<20), write)
+	}
+	return part, err
 }

@@ -11,7 +11,7 @@ import (
 
 // serveSession is the source's side of one connection. Separate goroutines read requests, build parts, send parts, send
 // keepalives and watch for a hung disk. Building therefore overlaps with sending, and requests are always read
-// promptly.
+// promptly. The parts of layers are not built in advance: the sender streams each from its table.
 type serveSession struct {
 	source *Source
 	line   *frameConn
@@ -33,7 +33,9 @@ func (s *serveSession) run(ctx context.Context) error {
 	ctx, end := context.WithCancelCause(ctx)
 	var all group
 	all.start(end, func() error { return s.readRequests() })
-	all.start(end, func() error { return s.buildParts(ctx, func(build func() error) { all.start(end, build) }) })
+	if s.held.layers == nil {
+		all.start(end, func() error { return s.buildParts(ctx, func(build func() error) { all.start(end, build) }) })
+	}
 	all.start(end, func() error { return s.sendParts(ctx) })
 	all.start(end, func() error { s.line.sendKeepalives(ctx); return nil })
 	all.start(end, func() error {
@@ -137,6 +139,9 @@ func (s *serveSession) sendParts(ctx context.Context) error {
 	if err := s.line.send(kindManifest, nil, s.held.manifest, pace); err != nil {
 		return err
 	}
+	if s.held.layers != nil {
+		return s.streamTables(ctx, pace)
+	}
 	for {
 		select {
 		case p := <-s.made:
@@ -148,4 +153,20 @@ func (s *serveSession) sendParts(ctx context.Context) error {
 			return nil
 		}
 	}
+}
+
+// streamTables sends each requested part of layers while it reads its table.
+func (s *serveSession) streamTables(ctx context.Context, pace func(bytes int) error) error {
+	for number := range s.wanted {
+		if err := s.line.write(kindTable, binary.AppendUvarint(nil, uint64(number))); err != nil {
+			return err
+		}
+		if err := s.held.stream(ctx, number, func(piece []byte) error { return s.line.sendChunks(piece, pace) }); err != nil {
+			return err
+		}
+		if err := s.line.write(kindEnd, nil); err != nil {
+			return err
+		}
+	}
+	return nil
 }

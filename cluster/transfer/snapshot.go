@@ -14,10 +14,13 @@ import (
 
 // sharedSnapshot is an open snapshot, shared by all pulls whose minimum index it satisfies.
 type sharedSnapshot struct {
-	source   *Source
-	shard    storage.ShardID
-	index    uint64
+	source *Source
+	shard  storage.ShardID
+	// index is the least that the manifest's index can be.
+	index uint64
+	// Either snapshot or layers is set.
 	snapshot *storage.Snapshot
+	layers   *storage.Layers
 
 	users  int           // guarded by Source.mu; includes the manifest builder
 	reused chan struct{} // guarded by Source.mu; non-nil while idle, then closed
@@ -52,7 +55,8 @@ func (s *Source) acquire(r request) (*sharedSnapshot, error) {
 	}
 	var newest *sharedSnapshot
 	for _, h := range s.held {
-		if h.shard == r.shard && !h.bad && h.index >= r.atLeast && (newest == nil || h.index > newest.index) {
+		suits := h.shard == r.shard && !h.bad && h.index >= r.atLeast && (h.layers != nil) == r.layers
+		if suits && (newest == nil || h.index > newest.index) {
 			newest = h
 		}
 	}
@@ -74,33 +78,36 @@ func (s *Source) acquire(r request) (*sharedSnapshot, error) {
 	return s.open(r)
 }
 
+// content is what snapshots and layers have in common.
+type content interface {
+	Index() uint64
+	Close() error
+}
+
 func (s *Source) open(r request) (*sharedSnapshot, error) {
-	snapshot, err := s.config.Open(r.shard)
-	switch {
-	case errors.Is(err, storage.ErrDropped):
-		return nil, fmt.Errorf("%w: %w", ErrNoShard, err)
-	case errors.Is(err, storage.ErrNotApplied):
-		return nil, &RemoteError{Reason: ErrBehind}
-	case err != nil:
-		return nil, err
-	case snapshot.Index() < r.atLeast:
-		return nil, errors.Join(&RemoteError{Reason: ErrBehind, Index: snapshot.Index()}, snapshot.Close())
-	}
 	h := &sharedSnapshot{
-		source: s, shard: r.shard, index: snapshot.Index(), snapshot: snapshot, users: 2,
+		source: s, shard: r.shard, users: 2,
 		manifestReady: make(chan struct{}), hadRoom: s.config.HasRoom(), opened: s.config.Clock.Now(),
 		readers: map[*atomic.Int64]bool{}, readerLeft: make(chan struct{}),
 	}
+	var err error
+	if r.layers {
+		h.layers, err = s.config.OpenLayers(r.shard)
+	} else {
+		h.snapshot, err = s.config.Open(r.shard)
+	}
+	if err != nil {
+		return nil, explainAbsence(err)
+	}
+	h.index = h.content().Index()
+	if h.index < r.atLeast {
+		return nil, errors.Join(&RemoteError{Reason: ErrBehind, Index: h.index}, h.content().Close())
+	}
 	s.held = append(s.held, h)
-	// Finish the manifest even if the pull disconnects: it takes a full scan, and the receiver will retry.
+	// Finish the manifest even if the pull disconnects: it takes a flush or a full scan, and the receiver will retry.
 	s.working.Go(func() {
-		var m storage.Manifest
-		err := h.read(s.ctx, func(pace func(int) error) (err error) {
-			snapshot.Pace = pace
-			m, err = snapshot.Manifest()
-			return err
-		})
-		h.manifest, h.err = sealManifest(m.AppendBinary(nil)), err
+		m, err := h.describe(s.ctx)
+		h.manifest, h.err = sealManifest(m.AppendBinary(nil)), explainAbsence(err)
 		how := broken
 		if err != nil {
 			how = failed
@@ -109,6 +116,38 @@ func (s *Source) open(r request) (*sharedSnapshot, error) {
 		close(h.manifestReady)
 	})
 	return h, nil
+}
+
+// explainAbsence converts the errors of a store that lacks the shard's state to those that a receiver knows.
+func explainAbsence(err error) error {
+	switch {
+	case errors.Is(err, storage.ErrDropped):
+		return fmt.Errorf("%w: %w", ErrNoShard, err)
+	case errors.Is(err, storage.ErrNotApplied):
+		return &RemoteError{Reason: ErrBehind}
+	}
+	return err
+}
+
+func (h *sharedSnapshot) content() content {
+	if h.layers != nil {
+		return h.layers
+	}
+	return h.snapshot
+}
+
+// describe makes the manifest.
+func (h *sharedSnapshot) describe(ctx context.Context) (m storage.Manifest, err error) {
+	err = h.read(ctx, func(pace func(int) error) (err error) {
+		if h.layers != nil {
+			m, err = h.layers.Manifest(ctx)
+			return err
+		}
+		h.snapshot.Pace = pace
+		m, err = h.snapshot.Manifest()
+		return err
+	})
+	return m, err
 }
 
 // elapsed returns the monotonic nanoseconds since the snapshot was opened. The result is at least 1.
@@ -121,6 +160,30 @@ func (h *sharedSnapshot) part(ctx context.Context, number int) (content []byte, 
 		return err
 	})
 	return content, err
+}
+
+// stream passes one part of layers to send. The time that send takes is neither work nor a read of the disk.
+func (h *sharedSnapshot) stream(ctx context.Context, number int, send func(piece []byte) error) error {
+	began := new(atomic.Int64)
+	h.enter(began)
+	defer h.leave(began)
+	began.Store(h.elapsed())
+	pace := h.source.config.NewPace()
+	return h.layers.WritePart(number, func(piece []byte) error {
+		began.Store(0)
+		defer func() { began.Store(h.elapsed()) }()
+		if err := pace(ctx); err != nil {
+			return err
+		}
+		if err := h.checkRoom(); err != nil {
+			return err
+		}
+		if len(piece) == 0 {
+			return nil
+		}
+		defer func() { pace = h.source.config.NewPace() }()
+		return send(piece)
+	})
 }
 
 // read waits for a core and runs scan, whose pace function limits its CPU time.
@@ -150,10 +213,11 @@ func (h *sharedSnapshot) read(ctx context.Context, scan func(pace func(bytes int
 }
 
 // enter adds a reader and returns nil. If there are too many, it returns a channel that is closed when one leaves.
+// Layers have one reader for each pull, which never waits for another.
 func (h *sharedSnapshot) enter(reader *atomic.Int64) <-chan struct{} {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if len(h.readers) >= workers(h.source.config.Cores) {
+	if h.layers == nil && len(h.readers) >= workers(h.source.config.Cores) {
 		return h.readerLeft
 	}
 	h.readers[reader] = true
@@ -251,7 +315,7 @@ func (s *Source) dropIdle(pick func(*sharedSnapshot) bool) {
 // drop closes a snapshot without users.
 func (s *Source) drop(h *sharedSnapshot) {
 	s.held = slices.DeleteFunc(s.held, func(other *sharedSnapshot) bool { return other == h })
-	if err := h.snapshot.Close(); err != nil {
+	if err := h.content().Close(); err != nil {
 		s.failed = err
 		s.config.Logger.Warn("cannot close a snapshot", "shard", h.shard, "index", h.index, "error", err)
 	}

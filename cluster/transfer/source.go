@@ -20,8 +20,10 @@ type SourceConfig struct {
 	// Open takes a snapshot of a local shard, or returns ErrNoShard. The source closes the snapshot. Open is called
 	// with the source's lock held, so it must return quickly and must not call the source.
 	Open func(shard storage.ShardID) (*storage.Snapshot, error)
-	// If set, NewPace is called as a scan of the shard begins. The scan calls the result after each stride, which may
-	// block to limit its CPU time. An error aborts the scan. A transfer scans the shard twice.
+	// If set, OpenLayers is like Open, for a receiver that asks for layers. Otherwise that receives a snapshot too.
+	OpenLayers func(shard storage.ShardID) (*storage.Layers, error)
+	// If set, NewPace is called as a piece of reading begins. The reader calls the result after each stride, which may
+	// block to limit its CPU time. An error aborts the reading.
 	NewPace func() func(context.Context) error
 	// If set, WaitToSend blocks until the given number of bytes may be sent. An error aborts the pull.
 	WaitToSend func(ctx context.Context, bytes int) error
@@ -118,6 +120,7 @@ func (s *Source) Serve(ctx context.Context, peer string, head []byte, conn net.C
 		l.closeWithError(err)
 		return err
 	}
+	r.layers = r.layers && s.config.OpenLayers != nil
 	ctx, end := context.WithCancelCause(ctx)
 	defer end(nil)
 	leave, err := s.enter(pullKey{peer, r.shard}, &pull{end})
@@ -134,7 +137,7 @@ func (s *Source) Serve(ctx context.Context, peer string, head []byte, conn net.C
 		l.closeWithError(err)
 		return err
 	}
-	log = log.With("index", h.index)
+	log = log.With("index", h.index, "layers", r.layers)
 	log.Info("sending a snapshot")
 	session := &serveSession{source: s, line: l, held: h, wanted: make(chan int, maxWanted), made: make(chan madePart)}
 	err = session.run(ctx)
@@ -142,7 +145,7 @@ func (s *Source) Serve(ctx context.Context, peer string, head []byte, conn net.C
 	switch {
 	case errors.Is(err, errDone):
 		err, how = nil, done
-	case errors.Is(err, storage.ErrCorrupt), errors.Is(err, errNoRoom):
+	case errors.Is(err, storage.ErrCorrupt), errors.Is(err, storage.ErrDamaged), errors.Is(err, errNoRoom):
 		how = failed
 	}
 	s.release(h, how)

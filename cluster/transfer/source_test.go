@@ -60,7 +60,7 @@ func TestRemoteErrors(t *testing.T) {
 	}
 	near, far := net.Pipe()
 	go func() { _, _, _ = newFrameConn(far, impatient, systemClock{}).read() }()
-	if err := d.source.Serve(t.Context(), "n2", []byte{version + 1, 1, 1}, near); !errors.Is(err, ErrVersion) {
+	if err := d.source.Serve(t.Context(), "n2", []byte{layersVersion + 1, 1, 1}, near); !errors.Is(err, ErrVersion) {
 		t.Errorf("another version: %v", err)
 	}
 }
@@ -104,7 +104,7 @@ func TestArbitraryPeerInput(t *testing.T) {
 		}
 		near, far := net.Pipe()
 		go talk(far)
-		if err := source.Serve(t.Context(), "n2", request{testShard, 0}.encode(), near); err == nil {
+		if err := source.Serve(t.Context(), "n2", request{shard: testShard}.encode(), near); err == nil {
 			// A receiver may send kindDone at any time.
 			if len(stream) < frameHeader || kind(stream[0]) != kindDone && kind(stream[0]) != kindKeepalive {
 				r.Fatalf("a stranger was served: %x", stream)
@@ -160,13 +160,13 @@ func TestIdle(t *testing.T) {
 		})
 		d := &pipeDialer{source: source, peer: "n2"}
 		to := newReplica(t, 0)
-		pullSome(t, d, to, 2)
+		pullSome(t, d, to, quick(), 2)
 		d.all.Wait()
 		synctest.Wait()
 		expectHeld(t, source, 1, 1)
 		from.apply(t, 45)
 		time.Sleep(59 * time.Second)
-		pullSome(t, d, to, 3)
+		pullSome(t, d, to, quick(), 3)
 		d.all.Wait()
 		time.Sleep(59 * time.Second)
 		synctest.Wait()
@@ -178,7 +178,7 @@ func TestIdle(t *testing.T) {
 		synctest.Wait()
 		expectHeld(t, source, 0, 0)
 
-		pullSome(t, d, to, 2)
+		pullSome(t, d, to, quick(), 2)
 		d.all.Wait()
 		from.apply(t, 50)
 		q := quick()
@@ -203,7 +203,7 @@ func TestLongIdle(t *testing.T) {
 				c.Open = func(storage.ShardID) (*storage.Snapshot, error) { return from.snapshot(testShard) }
 			})
 			d := &pipeDialer{source: source, peer: "n2"}
-			pullSome(t, d, newReplica(t, 0), 2)
+			pullSome(t, d, newReplica(t, 0), quick(), 2)
 			d.all.Wait()
 			time.Sleep(5 * time.Minute)
 			switch demand {
@@ -212,7 +212,7 @@ func TestLongIdle(t *testing.T) {
 			case "disk space":
 				expectHeld(t, source, 0, 0)
 			default:
-				end := stuck(t, d, request{testShard + 1, 0})
+				end := stuck(t, d, request{shard: testShard + 1})
 				expectHeld(t, source, 1, 0)
 				end()
 				d.all.Wait()
@@ -250,10 +250,10 @@ func TestBusy(t *testing.T) {
 		from, to := newReplica(t, 20), newReplica(t, 0)
 		source := newSource(t, from, nil)
 		d := &pipeDialer{source: source, peer: "n2"}
-		endFirst := stuck(t, d, request{testShard, 0})
+		endFirst := stuck(t, d, request{shard: testShard})
 		from.apply(t, 21)
 		d.peer = "n3"
-		endSecond := stuck(t, d, request{testShard, 21})
+		endSecond := stuck(t, d, request{shard: testShard, atLeast: 21})
 		expectHeld(t, source, 2, 0)
 		from.apply(t, 22)
 		d.peer = "n4"
@@ -287,7 +287,7 @@ func TestTooManyPulls(t *testing.T) {
 		var ends []func()
 		for n := range pullsPerSnapshot {
 			d.peer = string(rune('a' + n))
-			ends = append(ends, stuck(t, d, request{testShard, 0}))
+			ends = append(ends, stuck(t, d, request{shard: testShard}))
 		}
 		d.peer = "one more"
 		if err := once(t, d, to, nil); !errors.Is(err, ErrBusy) {
@@ -305,7 +305,7 @@ func TestReplaced(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		from := newReplica(t, 20)
 		d := &pipeDialer{source: newSource(t, from, nil), peer: "n3"}
-		endOther := stuck(t, d, request{testShard, 0})
+		endOther := stuck(t, d, request{shard: testShard})
 		d.peer = "n2"
 		old := make(chan error, 1)
 		gate, waits := make(chan struct{}), make(chan struct{})

@@ -89,6 +89,13 @@ func (r *replica) snapshot(id storage.ShardID) (*storage.Snapshot, error) {
 	return r.shard.Snapshot()
 }
 
+func (r *replica) layers(id storage.ShardID) (*storage.Layers, error) {
+	if id != testShard {
+		return nil, ErrNoShard
+	}
+	return r.shard.Layers()
+}
+
 // checksum returns the checksum of the state visible at an index.
 func checksum(t testing.TB, s *storage.Shard, at uint64) uint64 {
 	t.Helper()
@@ -142,7 +149,7 @@ func (d *logBuffer) logger() *slog.Logger {
 // newSource serves a replica's snapshots until the test ends.
 func newSource(t testing.TB, r *replica, change func(*SourceConfig)) *Source {
 	t.Helper()
-	c := SourceConfig{Open: r.snapshot}
+	c := SourceConfig{Open: r.snapshot, OpenLayers: r.layers}
 	if change != nil {
 		change(&c)
 	}
@@ -186,11 +193,25 @@ func quick() PullRequest {
 	return PullRequest{Shard: testShard, Backoff: time.Millisecond, MaxBackoff: 2 * time.Millisecond}
 }
 
-func TestPull(t *testing.T) {
+// quickLayers is like quick, but asks for layers.
+func quickLayers() PullRequest {
+	request := quick()
+	request.Layers = func() bool { return true }
+	return request
+}
+
+// inBothForms runs a test with a request for a snapshot, and with one for layers.
+func inBothForms(t *testing.T, test func(t *testing.T, request PullRequest)) {
+	t.Run("snapshot", func(t *testing.T) { test(t, quick()) })
+	t.Run("layers", func(t *testing.T) { test(t, quickLayers()) })
+}
+
+func TestPull(t *testing.T) { inBothForms(t, pullOverOlderState) }
+
+func pullOverOlderState(t *testing.T, request PullRequest) {
 	from, to := newReplica(t, 60), newReplica(t, 7)
 	d := &pipeDialer{source: newSource(t, from, nil), peer: "n2"}
 	var seen []Progress
-	request := quick()
 	request.MinIndex = 60
 	i, m, err := Pull(t.Context(), d.dial, to.store, request, func(p Progress) { seen = append(seen, p) })
 	must(t, err)
@@ -205,6 +226,9 @@ func TestPull(t *testing.T) {
 	last := seen[len(seen)-1]
 	if last.Parts != last.PartsTotal || last.Bytes != m.Bytes() || last.BytesTotal != m.Bytes() || last.Index != 60 || last.Connections != 1 || last.Received == 0 || last.LastErr != nil {
 		t.Fatalf("progress: %+v", last)
+	}
+	if m.Layered != (request.Layers != nil) {
+		t.Fatal("the source has sent the other form")
 	}
 	if len(seen) != len(m.Parts)+1 || seen[0].Parts != 0 {
 		t.Fatalf("%d reports of %d parts", len(seen), len(m.Parts))
