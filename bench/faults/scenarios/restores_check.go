@@ -16,6 +16,7 @@ import (
 
 	"vertebra/bench/call"
 	"vertebra/bench/faults"
+	"vertebra/bench/workloads"
 )
 
 // The kinds of findings in a restored cluster.
@@ -67,8 +68,12 @@ func (b *restoreBench) restore(ctx context.Context, moment []string, exactly boo
 			versions[s.Number], events = a.Version(), events+int(a.Version())-1
 		}
 	}
+	unsignalled := map[string]bool{} // each restriction has one signal, even if the restore has reapplied it
 	for i, g := range b.guarded {
 		restricted := gjson.GetBytes(read(g.number).Body, "meta.security.0.code").Str == "R"
+		if restricted {
+			unsignalled[g.number] = true
+		}
 		must := !g.asked.IsZero() && (!exactly || g.acknowledged.Before(at.Add(-faults.TimestampSlack)))
 		may := !g.asked.IsZero() && (!exactly || g.asked.Before(at))
 		if must && !restricted || !may && restricted {
@@ -80,8 +85,19 @@ func (b *restoreBench) restore(ctx context.Context, moment []string, exactly boo
 	}
 	post, box := &eventBench{}, inbox{lone, faults.Client{Client: call.NewClient(nil, faults.CheckTimeout)}, restoredBox}
 	defer box.reader.Close()
-	arrived, err := box.await(ctx, events, time.Now().Add(faults.CheckTimeout))
-	post.compare(restoredBox, versions, arrived)
+	arrived, err := box.await(ctx, events+len(unsignalled), time.Now().Add(faults.CheckTimeout))
+	var updates [][]byte
+	for _, event := range arrived {
+		if number, _ := workloads.ParseEvent(event); unsignalled[number] {
+			delete(unsignalled, number)
+		} else {
+			updates = append(updates, event)
+		}
+	}
+	if len(unsignalled) > 0 {
+		b.AddFinding(eventsDiffer, nil, "%s: %d restrictions were not signalled", which, len(unsignalled))
+	}
+	post.compare(restoredBox, versions, updates)
 	for _, finding := range post.list() {
 		b.AddFinding(eventsDiffer, nil, "%s: %s", which, finding)
 	}
