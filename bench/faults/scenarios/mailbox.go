@@ -17,6 +17,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"vertebra/bench/faults"
@@ -321,12 +322,26 @@ func (b *mailboxBench) download(ctx context.Context, id string) (string, error) 
 	return hex.EncodeToString(all.Sum(nil)), nil
 }
 
-func (b *mailboxBench) downloadChunk(ctx context.Context, id string, n int, into hash.Hash) error {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, fmt.Sprintf("http://%s/messageexchange/%s/inbox/%s/%d", b.node(n).HTTP, bigRecipient, id, n), nil)
-	if err != nil {
-		return err
+// openChunk requests a chunk until a node responds. The one that was killed may not be listening yet.
+func (b *mailboxBench) openChunk(ctx context.Context, id string, n int) (*http.Response, error) {
+	for try := 0; ; try++ {
+		url := fmt.Sprintf("http://%s/messageexchange/%s/inbox/%s/%d", b.node(n+try).HTTP, bigRecipient, id, n)
+		request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+		if err != nil {
+			return nil, err
+		}
+		resp, err := b.ask(request, bigRecipient)
+		if !errors.Is(err, syscall.ECONNREFUSED) || try == chunkTries {
+			return resp, err
+		}
+		if err := faults.Sleep(ctx, 500*time.Millisecond); err != nil {
+			return nil, err
+		}
 	}
-	resp, err := b.ask(request, bigRecipient)
+}
+
+func (b *mailboxBench) downloadChunk(ctx context.Context, id string, n int, into hash.Hash) error {
+	resp, err := b.openChunk(ctx, id, n)
 	if err != nil {
 		return err
 	}
