@@ -11,6 +11,7 @@ import (
 	. "vertebra/cluster/clustertest"
 	"vertebra/consensus/pacing"
 	"vertebra/lab/simnet"
+	"vertebra/storage/record"
 )
 
 // repeatUntilCleanup calls step on another goroutine until the test ends.
@@ -73,6 +74,29 @@ func TestNodeUsesAllCoresUntilItIsReady(t *testing.T) {
 		Pause(t, 2*time.Second)
 		if !n.Scheduler().Pacing() {
 			t.Error("a node that is ready exceeds its share")
+		}
+	})
+}
+
+func TestCopiesSlowDownWhileTheDiskHasAQueue(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
+		c := startSickCluster(t, 3)
+		source := c.nodes[0]
+		repeatUntilCleanup(t, func(ctx context.Context) {
+			_ = source.Scheduler().WaitToSend(ctx, background.Copy, 8<<20) // fails only when the test ends
+		})
+		rateAfterWrites := func() int64 {
+			for end := time.Now().Add(10 * time.Second); time.Now().Before(end); {
+				Update(t, source, "s", record.RequestID{}, Put("s", "zoe", "leeds"))
+			}
+			return source.Scheduler().CopyRate()
+		}
+		if rate := rateAfterWrites(); rate < 4*background.BaseCopyRate {
+			t.Errorf("the rate is %d MiB/s with a fast disk", rate>>20)
+		}
+		c.slowDisks(0, 10*time.Millisecond)
+		if rate := rateAfterWrites(); rate != background.BaseCopyRate {
+			t.Errorf("the rate is %d MiB/s although the disk has a queue", rate>>20)
 		}
 	})
 }
