@@ -12,8 +12,9 @@
 //   - Changes to a Log are durable when Append, DeleteRange or SetStable returns.
 //   - Records are versioned by log index. A [View] sees the newest version of each record at or below its index,
 //     regardless of later entries. Opening a view below the garbage collection floor fails with [ErrCollected].
-//   - A [Snapshot] holds a shard at its applied index, in parts that another node fetches. An [Importer] verifies the
-//     parts and installs them atomically. DropShard removes a replica together with its log and vote.
+//   - A [Snapshot] holds a shard's records at its applied index, and [Layers] hold the tables in which they are stored.
+//     An [Importer] verifies the parts of either and installs them atomically. DropShard removes a replica together
+//     with its log and vote.
 //   - Only one goroutine may apply entries to a shard. All other operations are safe for concurrent use.
 //   - Errors can be tested with errors.Is and never contain a subject.
 //

@@ -1,4 +1,5 @@
-// Package transfer copies a shard's state between nodes, from a storage.Snapshot to a storage.Importer.
+// Package transfer copies a shard's state between nodes, from a storage.Layers or a storage.Snapshot to a
+// storage.Importer. Where the difference does not matter, both are called snapshots.
 //
 //   - A [Source] serves snapshots. [Pull] returns an importer that holds every part of one snapshot, for the caller to
 //     commit.
