@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"maps"
 	"net/url"
 	"slices"
@@ -257,7 +258,7 @@ func (v inventory) read(ctx context.Context, found service.SearchResult, from in
 	for some := range slices.Chunk(patients, atOnce) {
 		lists := make([][]record.Record, len(some))
 		readOne := func(ctx context.Context, i int) (err error) {
-			lists[i], err = v.pointersOf(ctx, found.View, some[i], v.count-len(page))
+			lists[i], err = v.pointersOf(ctx, found, some[i], v.count-len(page))
 			return err
 		}
 		var err error
@@ -280,13 +281,30 @@ func (v inventory) read(ctx context.Context, found service.SearchResult, from in
 	return page, false, nil
 }
 
+// scan yields at least the producer's pointers of one patient, from a cursor. They lie side by side, because their IDs
+// begin with the producer. Another node has already sent those that the hint selects, which saves a round trip.
+func (v inventory) scan(r record.Reader, from inventoryCursor, remote bool) iter.Seq2[record.Record, error] {
+	if remote {
+		return v.filter.wanted().scan(r, from.person)
+	}
+	prefix := v.filter.requester.Organisation() + "-"
+	return func(yield func(record.Record, error) bool) {
+		for rec, err := range r.ScanFrom(from.person, record.Pointers, max(prefix, string(from.id))) {
+			isPastOwn := err == nil && !strings.HasPrefix(rec.Key.Rest, prefix)
+			if isPastOwn || !yield(rec, err) {
+				return
+			}
+		}
+	}
+}
+
 // errEnough ends a scan that has found more than a page can hold.
 var errEnough = errors.New("pointers: the page is full")
 
 // pointersOf returns a patient's pointers after a cursor, as the producer's read shows them. It stops when it has more
 // than room of them, or more than fit on a page.
-func (v inventory) pointersOf(ctx context.Context, view people.ViewFunc, after inventoryCursor, room int) (list []record.Record, _ error) {
-	n := fhir.Number(after.person)
+func (v inventory) pointersOf(ctx context.Context, found service.SearchResult, after inventoryCursor, room int) (list []record.Record, _ error) {
+	view, n := found.View, fhir.Number(after.person)
 	err := view(ctx, after.person, func(r record.Reader) error {
 		holder, err := view.WithView(r, n).Survivor(ctx, n)
 		if errors.Is(err, people.ErrCircle) { // such numbers count as invalidated
@@ -303,7 +321,7 @@ func (v inventory) pointersOf(ctx context.Context, view people.ViewFunc, after i
 			return err
 		}
 		hidden, size := holder.Restrictions.For(v.caller), 0
-		return v.filter.each(r, n, func(p storedPointer) error {
+		return v.filter.eachOf(v.scan(r, after, found.Remote), func(p storedPointer) error {
 			isCopy := link.Version != 0 && p.created.UnixMicro() <= link.Time
 			if isCopy || p.record.Key.Rest <= string(after.id) {
 				return nil

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"net/url"
 	"slices"
 	"strconv"
@@ -99,7 +100,12 @@ func (s *consumer) section(kind service.RecordKind) service.Section {
 
 // each visits the matching pointers under one NHS number.
 func (s Search) each(r record.Reader, under fhir.Number, visit func(storedPointer) error) error {
-	for rec, err := range s.wanted().scan(r, record.Subject(under)) {
+	return s.eachOf(s.wanted().scan(r, record.Subject(under)), visit)
+}
+
+// eachOf visits the matching pointers among some records.
+func (s Search) eachOf(records iter.Seq2[record.Record, error], visit func(storedPointer) error) error {
+	for rec, err := range records {
 		if err != nil {
 			return err
 		}
