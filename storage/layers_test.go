@@ -312,15 +312,16 @@ func copyTableWithHiddenKeys(t *testing.T) {
 	defer func() { from.close(t); to.close(t) }()
 	db, postings := from.store.state, spaceSpan(spacePosting, 1)
 	key := func(name byte) []byte { return append(appendSpace(nil, spacePosting, 1), name) }
+	must(t, db.Flush()) // so that the table has only postings
 	for _, name := range []byte("abcd") {
 		must(t, db.Set(key(name), []byte("old"), pebble.NoSync))
 	}
-	held := db.NewSnapshot()
-	must(t, db.DeleteRange(key('b'), key('c'), pebble.NoSync))
 	compact(t, from.store, postings)
+	held := db.NewSnapshot()
+	defer held.Close()
+	must(t, db.DeleteRange(key('b'), key('c'), pebble.NoSync))
 	must(t, db.Set(key('c'), []byte("new"), pebble.NoSync))
 	must(t, db.Compact(t.Context(), postings.low, postings.high, false))
-	must(t, held.Close())
 	_, err := from.shard.Apply(1, 1, nil)
 	must(t, err)
 	copyLayers(t, from.shard, to.store)
@@ -350,6 +351,7 @@ func copyDuringCompactions(t *testing.T) {
 	last, err := from.store.flushTables(t.Context(), StateDir, from.store.state)
 	must(t, err)
 	compact(t, from.store, allKeys())
+	synctest.Wait() // for the deletion of obsolete files
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := from.store.awaitReplacement(ended, StateDir, from.store.state, last); !errors.Is(err, context.Canceled) {

@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"vertebra/lab/testenv"
@@ -30,10 +31,14 @@ func (d *watchedDisk) wrapped() FS {
 	})))
 }
 
-// powerCuts runs do, and returns what a power cut before each of its operations on the disk would leave.
-func (d *watchedDisk) powerCuts(seed uint64, do func()) (left []*CrashableFS) {
+// powerCuts runs do, and returns what a power cut before each of its operations on the disk would leave. If
+// atMarker is not nil, it is called as the marker of an installation appears.
+func (d *watchedDisk) powerCuts(seed uint64, do, atMarker func()) (left []*CrashableFS) {
 	var mu sync.Mutex
-	watch := func(errorfs.Op) error {
+	watch := func(op errorfs.Op) error {
+		if atMarker != nil && placesMarker(op) {
+			atMarker()
+		}
 		mu.Lock()
 		defer mu.Unlock()
 		n := seed + uint64(len(left))
@@ -112,7 +117,14 @@ func TestPowerCutAtEachStepOfAnInstallation(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(testenv.Size(2, 12)) {
 		r := newReplacement(t, seed)
-		cuts := r.disk.powerCuts(seed, func() { must(t, r.commit()) })
+		var atMarker func()
+		if seed%3 == 1 { // as a rewrite does; pebble then queues the first steps behind a memtable
+			atMarker = func() { must(t, r.to.store.state.RangeKeyDelete(allKeys().low, allKeys().high, pebble.NoSync)) }
+		}
+		if seed%3 == 0 { // and here the last step
+			atMarker = func() { must(t, r.to.shard.SetLocal("late", nil)) }
+		}
+		cuts := r.disk.powerCuts(seed, func() { must(t, r.commit()) }, atMarker)
 		if !r.reopen(t, on(CrashClone(r.disk.CrashableFS, 0, seed))) {
 			t.Fatalf("seed %d: Commit has returned, but is not durable", seed)
 		}
@@ -135,13 +147,17 @@ func TestPowerCutAtEachStepOfAnInstallation(t *testing.T) {
 		if _, err := Open("data", Options{FS: again.wrapped(), ReadOnly: true}); !errors.Is(err, ErrInstalling) {
 			t.Errorf("seed %d: opening half a shard read-only: %v", seed, err)
 		}
-		cuts = again.powerCuts(seed, func() { r.reopen(t, again.wrapped()) })
+		cuts = again.powerCuts(seed, func() { r.reopen(t, again.wrapped()) }, nil)
 		for n := int(seed); n < len(cuts); n += testenv.Size(5, 1) {
 			if !r.reopen(t, on(cuts[n])) {
 				t.Fatalf("seed %d: the old state is back after a second power cut", seed)
 			}
 		}
 	}
+}
+
+func placesMarker(op errorfs.Op) bool {
+	return op.Kind == errorfs.OpRename && strings.Contains(op.Path, markerName)
 }
 
 // isIngestion reports whether an operation links a table into the database.
@@ -208,7 +224,7 @@ func TestAFailedInstallation(t *testing.T) {
 		fails   func(errorfs.Op) bool
 		halfway bool
 	}{
-		"of the marker":   {fails: func(op errorfs.Op) bool { return op.Kind == errorfs.OpRename && strings.Contains(op.Path, markerName) }},
+		"of the marker":   {fails: placesMarker},
 		"of an ingestion": {fails: func(op errorfs.Op) bool { return isIngestion(op) || isTableCreation(op) }, halfway: true},
 		"of the marker's removal": {
 			fails:   func(op errorfs.Op) bool { return op.Kind == errorfs.OpRemove && strings.HasSuffix(op.Path, markerName) },
