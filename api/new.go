@@ -74,6 +74,8 @@ type Config struct {
 	Tracer trace.Tracer
 	// If set, SlowLog receives the slow requests.
 	SlowLog *slowlog.Log
+	// If set, AskNodes sends a query to the SlowLog of every node.
+	AskNodes func(context.Context, slowlog.Query) slowlog.Report
 
 	// followers and withheld are set by Node.Open.
 	followers followers
@@ -111,7 +113,7 @@ func New(c Config) (*Edge, error) {
 	e.Edge = edge.New(edge.Config{
 		Cluster: c.Cluster, Access: c.Access, Random: c.Random, Limits: c.Limits, Audit: c.Audit, Quotas: c.Quotas,
 		Links: c.Links, Public: c.Public, Log: c.Log, CoreWait: c.CoreWait, Tracer: c.Tracer, Mirrors: e.mirrors,
-		SlowLog: c.SlowLog, Balancers: c.Balancers, Sandbox: c.Sandbox,
+		SlowLog: c.SlowLog, AskNodes: c.AskNodes, Balancers: c.Balancers, Sandbox: c.Sandbox,
 	})
 	e.cluster = e.AuditedCluster()
 	e.Deliverer = newDeliverer(e)

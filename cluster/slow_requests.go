@@ -34,7 +34,7 @@ func (n *Node) SlowRequests(ctx context.Context, q slowlog.Query) slowlog.Report
 		}
 		wg.Go(func() {
 			err := n.host.CallJSON(ctx, node.Server().String(), shard.CallSlowRequests, q, &reports[i])
-			if err != nil {
+			if err != nil || !q.IsAnsweredBy(reports[i]) {
 				reports[i] = slowlog.Report{Missing: []string{node.ID}}
 			}
 		})

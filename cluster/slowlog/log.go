@@ -31,7 +31,7 @@ type Log struct {
 	node                 string
 	measureRoundTrip     func() time.Duration
 	threshold, roundTrip atomic.Int64
-	traffic              atomic.Pointer[func() json.RawMessage]
+	traffic, faults      atomic.Pointer[func() json.RawMessage]
 
 	mu sync.Mutex // guards the fields below
 	// ring has request number n at n%capacity. The requests from number flushed up to added lack their Runtime.
@@ -55,6 +55,9 @@ func (l *Log) SetThreshold(d time.Duration) { l.threshold.Store(int64(d)) }
 
 // SetTraffic sets the function that summarises all of the node's recent requests, for [Query.Traffic].
 func (l *Log) SetTraffic(summarise func() json.RawMessage) { l.traffic.Store(&summarise) }
+
+// SetFaults sets the function that lists the node's counts of invalid writes, for [Query.Faults].
+func (l *Log) SetFaults(list func() json.RawMessage) { l.faults.Store(&list) }
 
 // IsSlow reports whether a delay reaches the threshold. A nil log has none.
 func (l *Log) IsSlow(delay time.Duration) bool {
@@ -95,6 +98,9 @@ func (l *Log) Find(q Query) Report {
 	if summarise := l.traffic.Load(); q.Traffic && summarise != nil {
 		return Report{Traffic: map[string]json.RawMessage{l.node: (*summarise)()}}
 	}
+	if list := l.faults.Load(); q.Faults && list != nil {
+		return Report{Faults: []json.RawMessage{(*list)()}}
+	}
 	id := strings.ToLower(q.ID)
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -104,6 +110,9 @@ func (l *Log) Find(q Query) Report {
 		n := l.added - 1 - uint64(age)
 		r := &l.ring[n%capacity]
 		if id != "" && r.ID != id {
+			continue
+		}
+		if q.isTooLate(*r) {
 			continue
 		}
 		if n >= l.flushed {

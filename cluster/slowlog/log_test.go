@@ -106,3 +106,32 @@ func TestQuantile(t *testing.T) {
 		}
 	}
 }
+
+func TestPagesHaveEveryRequestOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		logs := []*Log{newLog(), newLog()}
+		for i := range 72 {
+			time.Sleep(time.Millisecond)
+			logs[i%3/2].Add(Request{Status: i})
+		}
+		q, want := Query{Limit: 50}, 71
+		for range 2 {
+			for _, r := range q.Merge([]Report{logs[0].Find(q), logs[1].Find(q)}).Requests {
+				if r.Status != want {
+					t.Fatalf("got request %d, want %d", r.Status, want)
+				}
+				q.Before = r.Ended
+				want--
+			}
+		}
+		if want != -1 {
+			t.Errorf("the pages end before request %d", want)
+		}
+		// A node of an earlier release responds to every query with its latest requests.
+		for _, q := range []Query{q, {Faults: true}} {
+			if q.IsAnsweredBy(logs[0].Find(Query{})) {
+				t.Errorf("%+v takes the latest requests for an answer", q)
+			}
+		}
+	})
+}

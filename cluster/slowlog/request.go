@@ -101,8 +101,23 @@ type Query struct {
 	// If set, ID is the request ID to find, in either case.
 	ID    string `json:"id,omitempty"`
 	Limit int    `json:"limit,omitempty"`
+	// If set, Before selects the requests that ended earlier. It continues a list after its last request.
+	Before time.Time `json:"before,omitzero"`
 	// Traffic asks for each node's summary of all its requests, instead of the slow ones.
 	Traffic bool `json:"traffic,omitempty"`
+	// Faults asks for each node's counts of invalid writes, instead of the slow requests.
+	Faults bool `json:"faults,omitempty"`
+}
+
+func (q Query) isTooLate(r Request) bool { return !q.Before.IsZero() && !r.Ended.Before(q.Before) }
+
+// IsAnsweredBy reports whether one node's report answers the query. A node of an earlier release ignores the fields that
+// it does not know, and lists its latest requests.
+func (q Query) IsAnsweredBy(r Report) bool {
+	if q.Faults {
+		return len(r.Faults) > 0
+	}
+	return !slices.ContainsFunc(r.Requests, q.isTooLate)
 }
 
 func (q Query) limit() int {
@@ -118,10 +133,12 @@ type Report struct {
 	Requests []Request `json:"requests"`
 	// Since is the time from which every responding node still has all its slow requests.
 	Since time.Time `json:"since"`
-	// Missing lists the nodes that did not respond, or run a release without a slow log.
+	// Missing lists the nodes that did not respond, or run a release that cannot answer the query.
 	Missing []string `json:"missing,omitempty"`
 	// Traffic holds the summaries by node ID; see [Log.SetTraffic].
 	Traffic map[string]json.RawMessage `json:"traffic,omitempty"`
+	// Faults has the counts of each node; see [Log.SetFaults].
+	Faults []json.RawMessage `json:"faults,omitempty"`
 }
 
 // Merge combines the reports of several nodes.
@@ -133,6 +150,7 @@ func (q Query) Merge(reports []Report) Report {
 	for _, r := range reports {
 		maps.Copy(all.Traffic, r.Traffic)
 		all.Requests = append(all.Requests, r.Requests...)
+		all.Faults = append(all.Faults, r.Faults...)
 		all.Missing = append(all.Missing, r.Missing...)
 		if r.Since.After(all.Since) {
 			all.Since = r.Since

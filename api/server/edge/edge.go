@@ -123,6 +123,8 @@ type Config struct {
 	Tracer trace.Tracer
 	// If set, SlowLog receives the slow requests.
 	SlowLog *slowlog.Log
+	// If set, AskNodes sends a query to the SlowLog of every node.
+	AskNodes func(context.Context, slowlog.Query) slowlog.Report
 	// Mirrors returns the services' mirrors.
 	Mirrors func(context.Context) (mirror.Set, error)
 }
@@ -135,6 +137,7 @@ func New(c Config) *Edge {
 		faults: newFaultCounts(), mirrors: c.Mirrors, writeRoutes: newWriteRoutes(), waits: newWaitReporter(c.SlowLog),
 		balancers: c.Balancers, sandbox: c.Sandbox,
 	}
+	e.faults.share(c.SlowLog, c.AskNodes)
 	if e.links == nil {
 		e.links = func() string { return "https://api.service.nhs.uk" }
 	}

@@ -3,6 +3,7 @@ package edge
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"io"
 	"net/url"
 	"slices"
@@ -15,6 +16,7 @@ import (
 	"vertebra/api/fhir/validate"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/service"
+	"vertebra/cluster/slowlog"
 )
 
 const (
@@ -40,11 +42,13 @@ type FaultCount struct {
 	Field string    `json:"field,omitempty"`
 }
 
-// FaultReport lists the counts of one node since it started, the latest first.
+// FaultReport lists the counts of one node, or the sums of all, the latest first. Each node counts from its start.
 type FaultReport struct {
 	// At is the cluster's time.
 	At     time.Time    `json:"at"`
 	Faults []FaultCount `json:"faults"`
+	// Missing lists the nodes whose counts are not in the sums.
+	Missing []string `json:"missing,omitempty"`
 }
 
 // faultCounts counts rejections and warnings. The metrics have no label for the application, because the number of
@@ -53,6 +57,8 @@ type faultCounts struct {
 	rejections, warnings *prometheus.CounterVec
 	// invalid exists from the start, unlike the many series of rejections. It tells an alert whether those are new.
 	invalid prometheus.Counter
+	// askNodes is nil if there are no other nodes to ask.
+	askNodes func(context.Context, slowlog.Query) slowlog.Report
 
 	mu   sync.Mutex
 	rows map[faultKey]*FaultCount
@@ -139,6 +145,10 @@ func (c *faultCounts) list() []FaultCount {
 		rows = append(rows, *row)
 	}
 	c.mu.Unlock()
+	return latestFirst(rows)
+}
+
+func latestFirst(rows []FaultCount) []FaultCount {
 	slices.SortFunc(rows, func(a, b FaultCount) int {
 		return cmp.Or(b.Last.Compare(a.Last), cmp.Compare(a.Application, b.Application), cmp.Compare(a.Service, b.Service),
 			cmp.Compare(a.Rule, b.Rule))
@@ -146,13 +156,52 @@ func (c *faultCounts) list() []FaultCount {
 	return rows
 }
 
-// ValidationAdminCalls returns the admin endpoint that reports this node's rejections and warnings:
-//
-//	GET /admin/v1/validation/faults
-func ValidationAdminCalls(e *Edge) []service.AdminCall {
-	return []service.AdminCall{
-		{Pattern: "GET /admin/v1/validation/faults", Handle: func(context.Context, url.Values, io.Reader) (any, error) {
-			return FaultReport{At: e.cluster.Now(), Faults: e.faults.list()}, nil
-		}},
+// share lets the nodes read each other's counts. They travel with the query for slow requests, which needs no leader.
+func (c *faultCounts) share(log *slowlog.Log, askNodes func(context.Context, slowlog.Query) slowlog.Report) {
+	if log == nil {
+		return
 	}
+	c.askNodes = askNodes
+	log.SetFaults(func() json.RawMessage {
+		text, _ := json.Marshal(c.list()) // strings, numbers and times
+		return text
+	})
+}
+
+// sumOfNodes adds up the lists of several nodes.
+func sumOfNodes(lists []json.RawMessage) ([]FaultCount, error) {
+	var all []FaultCount
+	for _, list := range lists {
+		var rows []FaultCount
+		if err := json.Unmarshal(list, &rows); err != nil {
+			return nil, err
+		}
+		all = append(all, rows...)
+	}
+	sums, places := []FaultCount{}, map[[3]string]int{}
+	for _, row := range latestFirst(all) { // a sum keeps the time and the field of its first row
+		key := [3]string{row.Application, row.Service, row.Rule}
+		if i, found := places[key]; found {
+			sums[i].Rejected += row.Rejected
+			sums[i].Warned += row.Warned
+			continue
+		}
+		places[key], sums = len(sums), append(sums, row)
+	}
+	return sums, nil
+}
+
+// ValidationAdminCalls returns the admin endpoint that reports the rejections and warnings of this node, or of all:
+//
+//	GET /admin/v1/validation/faults[?nodes=all]
+func ValidationAdminCalls(e *Edge) []service.AdminCall {
+	faults := func(ctx context.Context, query url.Values, _ io.Reader) (any, error) {
+		if query.Get("nodes") != "all" || e.faults.askNodes == nil {
+			return FaultReport{At: e.cluster.Now(), Faults: e.faults.list()}, nil
+		}
+		nodes := e.faults.askNodes(ctx, slowlog.Query{Faults: true, Limit: 1})
+		sums, err := sumOfNodes(nodes.Faults)
+		return FaultReport{At: e.cluster.Now(), Faults: sums, Missing: nodes.Missing}, err
+	}
+	return []service.AdminCall{{Pattern: "GET /admin/v1/validation/faults", Handle: faults}}
 }

@@ -65,14 +65,14 @@ type overrideRow struct{ Application, Rules, Enforced, Since, Command string }
 // validation shows which applications send invalid writes, and which of them have an override.
 func (c *Console) validation(w http.ResponseWriter, r *http.Request) {
 	body := struct {
-		Node                        string
+		Missing                     []string
+		Omitted                     int
 		FaultAnswer, OverrideAnswer web.Response
 		Faults                      []faultRow
 		Overrides                   []overrideRow
 		FaultCommand, ListCommand   string
 	}{
-		Node:           c.config.Node,
-		FaultAnswer:    c.call(r, "/admin/v1/validation/faults", nil, nil),
+		FaultAnswer:    c.call(r, "/admin/v1/validation/faults?nodes=all", nil, nil),
 		OverrideAnswer: c.call(r, "/admin/v1/validation/overrides", nil, nil),
 		FaultCommand:   command(r, "vertebra validation faults"), ListCommand: command(r, "vertebra validation list"),
 	}
@@ -90,6 +90,7 @@ func (c *Console) validation(w http.ResponseWriter, r *http.Request) {
 			o.Get("since").Time().UTC().Format(time.DateTime), command(r, "vertebra validation clear "+web.Quote(application))})
 	}
 	faults := body.FaultAnswer.Get("faults").Array()
+	body.Missing, body.Omitted = web.Texts(body.FaultAnswer.Get("missing")), max(len(faults)-maxFaultRows, 0)
 	for _, f := range faults[:min(len(faults), maxFaultRows)] {
 		row := faultRow{
 			ruleCount:   ruleCount{f.Get("service").Str, f.Get("rule").Str, f.Get("rejected").Num, f.Get("warned").Num},

@@ -39,9 +39,9 @@ The rules replace those that were enforced before, on every node and without a r
 application's rules of form do not change. The national rules are:
 `
 
-const faultsHelp = `List the rejections and warnings of one node, by application, service and rule.
+const faultsHelp = `List the rejections and warnings of all nodes, by application, service and rule.
 
-The counts are those of the node that responds, since it started. The latest come first.`
+Each node counts from its start. The latest come first.`
 
 // overridesPath is the admin path of validation overrides.
 const overridesPath = "validation/overrides"
@@ -71,7 +71,7 @@ func ValidationCommand(p *cli.Program) *cobra.Command {
 			}
 			return printOverrides(o, all.Overrides...)
 		})
-	faults := cli.Command("faults", "List the rejections and warnings of one node", cobra.NoArgs,
+	faults := cli.Command("faults", "List the rejections and warnings of all nodes", cobra.NoArgs,
 		func(ctx context.Context, _ []string) error { return printFaults(ctx, o) })
 	faults.Long = faultsHelp
 	group := cli.Group("validation", "See which writes fail validation, and override rules",
@@ -106,7 +106,7 @@ func printOverrides(o *adminapi.Operator, overrides ...registry.Override) error 
 
 func printFaults(ctx context.Context, o *adminapi.Operator) error {
 	var report edge.FaultReport
-	if err := o.Call(ctx, http.MethodGet, "validation/faults", nil, &report); err != nil {
+	if err := o.Call(ctx, http.MethodGet, "validation/faults?nodes=all", nil, &report); err != nil {
 		return err
 	}
 	table := tabwriter.NewWriter(o.Stdout, 0, 0, 2, ' ', 0)
@@ -114,6 +114,9 @@ func printFaults(ctx context.Context, o *adminapi.Operator) error {
 	for _, f := range report.Faults {
 		fmt.Fprintf(table, "%s\t%s\t%s\t%d\t%d\t%s\t%s\n", f.Application, f.Service, f.Rule, f.Rejected, f.Warned,
 			f.Last.UTC().Format(time.RFC3339), f.Field)
+	}
+	if len(report.Missing) > 0 {
+		fmt.Fprintf(o.Stderr, "not counted, because unreachable or not upgraded: %s\n", strings.Join(report.Missing, ", "))
 	}
 	return table.Flush()
 }

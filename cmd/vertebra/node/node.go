@@ -206,6 +206,7 @@ func (p *ports) open(s Settings, with Deps) error {
 		Numbers: api.Numbers(random, s.Sandbox),
 		Sandbox: s.Sandbox, Synthetic: s.Sandbox || s.LabHistory,
 		Metrics: p.calls, Log: with.Log, Tracer: p.tracer, Limits: s.resources.limits(), SlowLog: p.node.SlowLog(),
+		AskNodes: p.node.SlowRequests,
 	})
 	if err != nil {
 		return err
