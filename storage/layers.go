@@ -208,7 +208,8 @@ func (l *Layers) addPart(table listedTable, s span) error {
 	// A table's number identifies its contents only in this store, and only until the store is closed.
 	identity := binary.BigEndian.AppendUint64(nil, l.shard.store.session)
 	identity = binary.BigEndian.AppendUint64(identity, uint64(table.FileNum))
-	l.manifest.Parts = append(l.manifest.Parts, PartInfo{Bytes: size, Sum: xxhash.Sum64(identity), low: cut.low, high: cut.high})
+	part := PartInfo{Bytes: size, Sum: xxhash.Sum64(identity), low: cut.low, high: cut.high}
+	l.manifest.Parts = append(l.manifest.Parts, part)
 	l.tables = append(l.tables, table)
 	return nil
 }

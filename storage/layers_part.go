@@ -47,10 +47,11 @@ type sendError struct{ error }
 
 // canSendWhole reports whether a table's file can be ingested in place of the part with the given span.
 //
-// All its sequence numbers must be zero. The database knows whether they are equal, but shows those of an ingested table
-// as the one that it assigned, so the file must say which. Its first and last keys alone would prove nothing.
+// All its sequence numbers must be zero. The database knows whether they are equal, but shows those of an ingested
+// table as the one that it assigned, so the file must say which. Its first and last keys alone would prove nothing.
 func canSendWhole(table listedTable, file *tableFile, part span) (bool, error) {
-	if table.Virtual || !part.contains(table.span()) || table.SmallestSeqNum != table.LargestSeqNum || file.needsDatabase() {
+	isCut := table.Virtual || !part.contains(table.span())
+	if isCut || table.SmallestSeqNum != table.LargestSeqNum || file.needsDatabase() {
 		return false, nil
 	}
 	keys, err := file.endKeys()

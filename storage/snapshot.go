@@ -92,7 +92,7 @@ func (s *Store) closeSnapshot(snapshot *pebble.EventuallyFileOnlySnapshot) error
 	if err := snapshot.Close(); err != nil {
 		return err
 	}
-	if s.readOnly || s.state.Metrics().Table.ObsoleteCount == 0 {
+	if s.readOnly || s.state.Metrics().Table.ObsoleteCount == 0 || s.CompactionBacklogged() {
 		return nil
 	}
 	return s.StartFlush()

@@ -214,8 +214,8 @@ func (j *installation) removeMarker() error {
 }
 
 // prepare returns the files to ingest: the parts of each layer, and then the node's own tables. The parts are passed as
-// hard links, because ingestion removes its inputs before it is durable. The caller must hold the directory's lock until
-// the files are ingested.
+// hard links, because ingestion removes its inputs before it is durable. The caller must hold the directory's lock
+// until the files are ingested.
 func (j *installation) prepare() (layers [][]string, _ error) {
 	fs := j.store.fs
 	for _, parts := range stackLayers(j.manifest.Parts) {
@@ -236,8 +236,8 @@ func (j *installation) prepare() (layers [][]string, _ error) {
 	return append(layers, own), err
 }
 
-// writeOwnTables writes the tables that replace the node-local keys and delete the ranges that the shard no longer owns,
-// and for layers also that of the metadata.
+// writeOwnTables writes the tables that replace the node-local keys and delete the ranges that the shard no longer
+// owns, and for layers also that of the metadata.
 func (j *installation) writeOwnTables() (paths []string, _ error) {
 	s, m := j.store, j.manifest
 	spans, values, slots := localSpans(m.Shard), map[string][]byte{}, slotRange(m.Low, m.High)

@@ -70,8 +70,8 @@ func (p *StagedPart) write() error {
 	return nil
 }
 
-// Check verifies a complete part. It returns [ErrPart] if the part does not match the manifest, in which case the caller
-// should fetch it again. If pace is not nil, Check calls it after each stride, and returns its error as it is.
+// Check verifies a complete part. It returns [ErrPart] if the part does not match the manifest, in which case the
+// caller should fetch it again. If pace is not nil, Check calls it after each stride, and returns its error as it is.
 //
 // The blocks and bounds of every part are verified. A snapshot's manifest also has a checksum of the records, which are
 // decompressed and compared with it.

@@ -79,8 +79,8 @@ func appendChecksum(table []byte) []byte {
 	return binary.BigEndian.AppendUint64(table, xxhash.Sum64(table))
 }
 
-// newTrailer returns the hash whose sum follows the table of a part. The bounds of layers overlap, so their trailers also
-// cover the part's identity, and no table can take the place of another.
+// newTrailer returns the hash whose sum follows the table of a part. The bounds of layers overlap, so their trailers
+// also cover the part's identity, and no table can take the place of another.
 func (m *Manifest) newTrailer(number int) *xxhash.Digest {
 	if !m.Layered {
 		return xxhash.New()
@@ -98,8 +98,8 @@ func stripChecksum(part []byte) ([]byte, error) {
 	return part[:at], nil
 }
 
-// checkTable verifies the blocks and bounds of a received part, and that Ingest will accept it. If records is set, it also
-// compares the contents with the manifest.
+// checkTable verifies the blocks and bounds of a received part, and that Ingest will accept it. If records is set, it
+// also compares the contents with the manifest.
 func (i *Importer) checkTable(path string, number int, records bool, pace func(bytes int) error) (err error) {
 	m, part := &i.manifest, &i.manifest.Parts[number]
 	table, err := i.store.openTable(path)

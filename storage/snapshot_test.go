@@ -217,3 +217,33 @@ func TestPartWithForeignKeysRefused(t *testing.T) {
 		}
 	}
 }
+
+// A restore does not compare the records with the manifest, but checks all else.
+func TestAddVerifiedChecksBlocksBoundsAndMetadata(t *testing.T) {
+	_, snapshot, m := filled(t)
+	to := openReplica(t, NewCrashableMemFS())
+	defer to.close(t)
+	m.Parts = slices.Clone(m.Parts)
+	m.Parts[0].Sum++
+	m.Term++
+	i, err := to.store.Import(m)
+	must(t, err)
+	first, err := snapshot.Part(0)
+	must(t, err)
+	flipped := bytes.Clone(first[:len(first)-trailerBytes])
+	flipped[0] ^= 1
+	meta := slices.IndexFunc(m.Parts, func(p PartInfo) bool { return p.low[0] == spaceState })
+	metadata, err := snapshot.Part(meta)
+	must(t, err)
+	for what, err := range map[string]error{
+		"other records, with the full check": i.Add(0, first),
+		"a corrupt block":                    i.AddVerified(0, appendChecksum(flipped)),
+		"another part":                       i.AddVerified(1, first),
+		"other metadata":                     i.AddVerified(meta, metadata),
+	} {
+		if !errors.Is(err, ErrPart) {
+			t.Errorf("%s: %v", what, err)
+		}
+	}
+	must(t, i.AddVerified(0, first))
+}

@@ -125,7 +125,7 @@ func (w *Worker) AdmitLayers(ctx context.Context, id shard.ShardID, expunged uin
 		return stored, change
 	})
 	if err != nil {
-		return fmt.Errorf("%w: %w", shard.ErrNotAdmitted, err)
+		return fmt.Errorf("%w: %w", shard.ErrLayersNotAdmitted, err)
 	}
 	return nil
 }

@@ -113,7 +113,7 @@ type SnapshotSources struct {
 // recordProgress penalises the current source if it returned an error or is making no progress.
 func (s *SnapshotSources) recordProgress(p transfer.Progress) {
 	s.rates.note(p)
-	if p.LastErr == nil || errors.Is(p.LastErr, ErrNotAdmitted) {
+	if p.LastErr == nil || errors.Is(p.LastErr, ErrLayersNotAdmitted) {
 		return
 	}
 	if errors.Is(p.LastErr, transfer.ErrSlow) {

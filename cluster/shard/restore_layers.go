@@ -17,8 +17,8 @@ type Expunger interface {
 	AdmitLayers(ctx context.Context, id ShardID, expunged uint64) error
 }
 
-// ErrNotAdmitted means that [Expunger.AdmitLayers] could not use the control group.
-var ErrNotAdmitted = errors.New("cluster: cannot record in the control group that a copy may bring erased people")
+// ErrLayersNotAdmitted means that [Expunger.AdmitLayers] could not use the control group.
+var ErrLayersNotAdmitted = errors.New("cluster: cannot record in the control group that a copy may bring erased people")
 
 // maxNotAdmitted is the number of consecutive failures to admit layers after which a pull asks for a snapshot. That has
 // no deleted bytes, so a shard can be repaired while the control group is unavailable.
@@ -34,7 +34,8 @@ type layerChoice struct {
 // installation. The control group is copied as a snapshot, because admitting layers needs it.
 func (c *layerChoice) wanted() bool {
 	h := c.replica.Host
-	return h.Workers.Expunger != nil && c.replica.ID != 0 && h.Places.Version() >= versions.Release10 && c.failures < maxNotAdmitted
+	canAdmit := h.Workers.Expunger != nil && c.replica.ID != 0 && c.failures < maxNotAdmitted
+	return canAdmit && h.Places.Version() >= versions.Release10
 }
 
 func (c *layerChoice) admit(ctx context.Context, m *storage.Manifest) error {
@@ -42,7 +43,7 @@ func (c *layerChoice) admit(ctx context.Context, m *storage.Manifest) error {
 		return nil
 	}
 	err := c.replica.Host.Workers.Expunger.AdmitLayers(ctx, c.replica.ID, m.Expunged)
-	if errors.Is(err, ErrNotAdmitted) {
+	if errors.Is(err, ErrLayersNotAdmitted) {
 		c.failures++
 	} else if err == nil {
 		c.failures = 0

@@ -24,6 +24,7 @@ type versionedMap struct {
 func (m versionedMap) Version() int { return m.version }
 
 func TestWhenAPullAsksForLayers(t *testing.T) {
+	failed := ErrLayersNotAdmitted
 	for name, c := range map[string]struct {
 		shard   ShardID
 		version int
@@ -33,8 +34,8 @@ func TestWhenAPullAsksForLayers(t *testing.T) {
 		"a data shard":                    {shard: 1, version: versions.Release10, want: true},
 		"beside the previous release":     {shard: 1, version: versions.Release9},
 		"the control group":               {shard: 0, version: versions.Release10},
-		"without the control group":       {shard: 1, version: versions.Release10, history: []error{ErrNotAdmitted, ErrNotAdmitted, ErrNotAdmitted}},
-		"after the control group returns": {shard: 1, version: versions.Release10, history: []error{ErrNotAdmitted, ErrNotAdmitted, nil, ErrNotAdmitted}, want: true},
+		"without the control group":       {shard: 1, version: versions.Release10, history: []error{failed, failed, failed}},
+		"after the control group returns": {shard: 1, version: versions.Release10, history: []error{failed, failed, nil, failed}, want: true},
 	} {
 		expunger := new(fixedExpunger)
 		host := &Host{Places: versionedMap{version: c.version}, Workers: BackgroundWork{Expunger: expunger}}
