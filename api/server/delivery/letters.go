@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/cespare/xxhash/v2"
+	"github.com/tidwall/gjson"
 
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
@@ -15,6 +16,40 @@ import (
 	"vertebra/cluster"
 	"vertebra/storage/record"
 )
+
+// Letter is a dead letter as an operator sees it.
+type Letter struct {
+	cluster.DeadLetter
+	// Workflow is set for a message to a mailbox, and EventType for a signal. Only a list in pages has them.
+	Workflow  string `json:"workflow,omitempty"`
+	EventType string `json:"eventType,omitempty"`
+}
+
+// describeLetter adds what the stored record of a dead letter says about its kind of content. A letter that cannot be
+// decoded stays without, so that it can still be listed and discarded.
+func describeLetter(letter cluster.DeadLetter, stored record.Record) Letter {
+	var d cluster.Delivery
+	if err := json.Unmarshal(stored.Body, &d); err != nil {
+		return Letter{DeadLetter: letter}
+	}
+	n, err := noticeOf(d)
+	if err != nil {
+		return Letter{DeadLetter: letter}
+	}
+	return Letter{letter, n.Workflow, signalType(n)}
+}
+
+// signalType returns the event type of a signal, which is a CloudEvent or a Bundle. It returns "" for other content.
+func signalType(n events.Notice) string {
+	if n.Packed {
+		return ""
+	}
+	if gjson.GetBytes(n.Body, "specversion").Exists() {
+		return gjson.GetBytes(n.Body, "type").Str
+	}
+	const inBundle = `entry.0.resource.parameter.#(name=="additional-context").part.#(name=="event-type").valueString`
+	return gjson.GetBytes(n.Body, inBundle).Str
+}
 
 // letterName returns a Notice.Letter. Names sort by the time and the ordinal of their events.
 func letterName(at int64, ordinal int, id string) string {

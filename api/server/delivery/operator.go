@@ -55,7 +55,7 @@ type Request struct {
 
 // Response is the response to a [Request].
 type Response struct {
-	Letters []cluster.DeadLetter `json:"letters,omitempty"`
+	Letters []Letter `json:"letters,omitempty"`
 	// Next is the parameter "from" for the next page of dead letters or subscriptions, or "" after the last.
 	Next string `json:"next,omitempty"`
 	// Replayed is the number of deliveries queued again.
@@ -186,11 +186,15 @@ func (d *Deliverer) deadLetters(ctx context.Context, query url.Values) (a Respon
 	if query.Has("from") {
 		a.Next, err = d.scanPage(ctx, record.DeadLetters, query.Get("from"), limit, func(rec record.Record) error {
 			letter, err := cluster.ReadDeadLetter(d.Cluster.Shard(rec.Key.Subject), rec)
-			a.Letters = append(a.Letters, letter)
+			a.Letters = append(a.Letters, describeLetter(letter, rec))
 			return err
 		})
 	} else {
-		a.Letters, err = l.DeadLetters(ctx, limit)
+		var first []cluster.DeadLetter
+		first, err = l.DeadLetters(ctx, limit)
+		for _, letter := range first {
+			a.Letters = append(a.Letters, Letter{DeadLetter: letter})
+		}
 	}
 	for i, letter := range a.Letters {
 		if letter.Kind == kindRelay {

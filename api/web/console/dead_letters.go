@@ -2,16 +2,29 @@ package console
 
 import (
 	"net/http"
+	"net/url"
+	"slices"
 	"strconv"
 	"time"
 
 	"vertebra/api/web"
 )
 
-// maxLetters is how many dead letters the page lists.
-const maxLetters = 100
+const (
+	// lettersPerPage is about how many dead letters a page lists. The form that resends them all must stay within the
+	// limit on a form's size.
+	lettersPerPage = 50
+	// maxLateWebhooks is about how many webhooks the page lists.
+	maxLateWebhooks = 100
+)
 
-type deadLetter struct{ ID, To, Kind, Since, Reason, Command string }
+type deadLetter struct{ ID, Kind, Workflow, EventType, Since, Reason, Command string }
+
+// letterGroup holds a page's dead letters for one mailbox or webhook.
+type letterGroup struct {
+	To      string
+	Letters []deadLetter
+}
 
 // lateWebhook omits the URL, which may hold a secret.
 type lateWebhook struct {
@@ -19,12 +32,13 @@ type lateWebhook struct {
 	Lag        time.Duration
 }
 
-// lateWebhooks returns the webhooks that fail or are over a minute behind. It stops at a page that cannot be read.
-func (c *Console) lateWebhooks(r *http.Request) (late []lateWebhook) {
-	for behind := ""; len(late) < maxLetters; {
-		page := c.call(r, "/admin/v1/events/webhooks?behind="+behind, nil, nil).Get("webhooks").Array()
+// lateWebhooks returns the webhooks that fail or are over a minute behind, and whether those are all.
+func (c *Console) lateWebhooks(r *http.Request) (late []lateWebhook, complete bool) {
+	for behind := ""; len(late) < maxLateWebhooks; {
+		resp := c.call(r, "/admin/v1/events/webhooks?behind="+behind, nil, nil)
+		page := resp.Get("webhooks").Array()
 		if len(page) == 0 {
-			break
+			return late, resp.OK()
 		}
 		for _, w := range page {
 			hook := lateWebhook{w.Get("id").Str, w.Get("reason").Str, time.Duration(w.Get("lagSeconds").Int()) * time.Second}
@@ -34,7 +48,7 @@ func (c *Console) lateWebhooks(r *http.Request) (late []lateWebhook) {
 			behind = hook.ID
 		}
 	}
-	return late
+	return late, false
 }
 
 // resent is the result of sending dead letters again. Failure is the response for the first that was not sent, if any.
@@ -45,8 +59,7 @@ type resent struct {
 
 // resend sends the form's letters again, and stops at the first that fails.
 func (c *Console) resend(r *http.Request) (result resent) {
-	ids := r.PostForm["id"]
-	for _, id := range ids[:min(len(ids), maxLetters)] {
+	for _, id := range r.PostForm["id"] {
 		if resp := c.call(web.Detached(r), "/admin/v1/events/resend", map[string]string{"id": id}, nil); !resp.OK() {
 			result.Failure = &resp
 			break
@@ -70,21 +83,45 @@ func (c *Console) deadLetters(w http.ResponseWriter, r *http.Request) {
 		}
 		return
 	}
-	body := struct {
-		Answer   web.Response
-		Letters  []deadLetter
-		Webhooks []lateWebhook
-		Sent     resent
-		More     bool
-		Command  string
-	}{Answer: c.call(r, "/admin/v1/events/dead-letters?limit="+strconv.Itoa(maxLetters), nil, nil), Command: command(r, "vertebra events dead-letters")}
-	for _, l := range body.Answer.Get("letters").Array() {
-		id := l.Get("id").Str
-		body.Letters = append(body.Letters, deadLetter{id, l.Get("to").Str, l.Get("kind").Str, time.UnixMicro(l.Get("since").Int()).UTC().Format(time.DateTime),
-			l.Get("reason").Str, command(r, "vertebra events resend "+web.Quote(id))})
+	c.pages.Render(w, http.StatusOK, "letters", c.page(r, "Dead letters", lettersPath, c.readLetters(r)))
+}
+
+// lettersPage is the body of the page "letters".
+type lettersPage struct {
+	Answer web.Response
+	Groups []letterGroup
+	Count  int
+	// Continued is set on every page but the first. If set, Next is the URL of the next page.
+	Continued   bool
+	Next        string
+	Webhooks    []lateWebhook
+	AllWebhooks bool
+	Sent        resent
+	Command     string
+}
+
+func (c *Console) readLetters(r *http.Request) lettersPage {
+	from := r.URL.Query().Get("from")
+	query := url.Values{"limit": {strconv.Itoa(lettersPerPage)}, "from": {from}}
+	p := lettersPage{Answer: c.call(r, "/admin/v1/events/dead-letters?"+query.Encode(), nil, nil), Continued: from != "",
+		Command: command(r, "vertebra events dead-letters")}
+	for _, l := range p.Answer.Get("letters").Array() {
+		id, to := l.Get("id").Str, l.Get("to").Str
+		i := slices.IndexFunc(p.Groups, func(g letterGroup) bool { return g.To == to })
+		if i < 0 {
+			i, p.Groups = len(p.Groups), append(p.Groups, letterGroup{To: to})
+		}
+		p.Groups[i].Letters = append(p.Groups[i].Letters, deadLetter{
+			ID: id, Kind: l.Get("kind").Str, Workflow: l.Get("workflow").Str, EventType: l.Get("eventType").Str,
+			Since: time.UnixMicro(l.Get("since").Int()).UTC().Format(time.DateTime), Reason: l.Get("reason").Str,
+			Command: command(r, "vertebra events resend "+web.Quote(id)),
+		})
+		p.Count++
 	}
-	body.Sent, _ = c.resends.Find(r.URL.Query().Get("sent"))
-	body.Webhooks = c.lateWebhooks(r)
-	body.More = len(body.Letters) >= maxLetters
-	c.pages.Render(w, http.StatusOK, "letters", c.page(r, "Dead letters", lettersPath, body))
+	if next := p.Answer.Get("next").Str; next != "" {
+		p.Next = lettersPath + "?from=" + url.QueryEscape(next)
+	}
+	p.Sent, _ = c.resends.Find(r.URL.Query().Get("sent"))
+	p.Webhooks, p.AllWebhooks = c.lateWebhooks(r)
+	return p
 }

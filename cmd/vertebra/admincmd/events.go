@@ -2,6 +2,7 @@ package admincmd
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -102,7 +103,8 @@ func deadLettersCommand(o *adminapi.Operator) *cobra.Command {
 		return printPages(ctx, o, "events/dead-letters?from=", func(out io.Writer, page delivery.Response) {
 			for _, l := range page.Letters {
 				since := time.UnixMicro(l.Since).UTC().Format(time.RFC3339)
-				fmt.Fprintf(out, "%s\t%s\t%s\t%s\t%s\n", l.ID, since, l.Kind, l.To, l.Reason)
+				content := cmp.Or(l.EventType, l.Workflow, "-")
+				fmt.Fprintf(out, "%s\t%s\t%s\t%s\t%s\t%s\n", l.ID, since, l.Kind, l.To, l.Reason, content)
 			}
 		})
 	})

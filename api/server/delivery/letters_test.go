@@ -1,0 +1,32 @@
+package delivery
+
+import (
+	"encoding/json"
+	"testing"
+
+	"vertebra/api/services/events"
+	"vertebra/cluster"
+	"vertebra/storage/record"
+)
+
+func TestLetterNamesItsWorkflowOrEventType(t *testing.T) {
+	const eventType = "pds-change-of-gp-1"
+	signal := []byte(`{"specversion":"1.0","type":"` + eventType + `"}`)
+	for _, c := range []struct {
+		notice events.Notice
+		want   Letter
+	}{
+		{events.Notice{Workflow: "PATHOLOGY_RESULT", Body: []byte(`{"type":"document"}`)}, Letter{Workflow: "PATHOLOGY_RESULT"}},
+		{events.Notice{Hook: "h", Body: signal}, Letter{EventType: eventType}},
+		{events.Notice{Workflow: "W", Body: events.CloudEvent{Type: eventType}.Bundle("", "s")}, Letter{Workflow: "W", EventType: eventType}},
+	} {
+		d, err := newDelivery(c.notice)
+		if err != nil {
+			t.Fatal(err)
+		}
+		stored, _ := json.Marshal(cluster.QueuedDelivery{Delivery: d})
+		if got := describeLetter(cluster.DeadLetter{}, record.Record{Body: stored}); got != c.want {
+			t.Errorf("got %+v, want %+v", got, c.want)
+		}
+	}
+}
