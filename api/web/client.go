@@ -176,11 +176,12 @@ func (a Response) Reason() string {
 	if strings.Contains(text, "ACF does not permit access") { // the national text for a refusal of consent
 		return "The patient has chosen not to share their summary."
 	}
-	return Sentence(retryAdvice.ReplaceAllString(text, "Try again in a moment"))
+	// The APIs' advice to programs has several wordings, and the user of a browser cannot follow it.
+	if lower := strings.ToLower(text); strings.Contains(lower, "x-request-id") && strings.Contains(lower, "retry") {
+		return "The cluster is not responding just now. Try again in a moment."
+	}
+	return Sentence(text)
 }
-
-// retryAdvice matches the APIs' advice to programs, which the user of a browser cannot follow.
-var retryAdvice = regexp.MustCompile(`(?i)retry the request with the same X-Request-ID`)
 
 var errTooLong = errors.New("web: the response is too long for a page")
 

@@ -61,6 +61,9 @@ func leavesOf(value gjson.Result, label string) (all item) {
 	if !value.IsObject() && !value.IsArray() {
 		return item{{label, value.String()}}
 	}
+	if text := codingText(value); text != "" {
+		return item{{label, text}}
+	}
 	value.ForEach(func(key, inner gjson.Result) bool {
 		switch name := key.Str; {
 		case name == "id", name == "url":
@@ -76,6 +79,16 @@ func leavesOf(value gjson.Result, label string) (all item) {
 		return true
 	})
 	return all
+}
+
+// codingText returns a Coding that has a display as one text, such as "Braille (12 in Formats)". It returns "" for any
+// other value, and for a Coding with further elements.
+func codingText(value gjson.Result) string {
+	display, code, system := value.Get("display").Str, value.Get("code").Str, value.Get("system").Str
+	if display == "" || code == "" || system == "" || len(value.Map()) != 3 {
+		return ""
+	}
+	return display + " (" + code + " in " + path.Base(system) + ")"
 }
 
 // elements returns the items of each element and extension, other than the record's own ID, number and metadata.

@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// Stream sends a GET request. If its status is 200, Stream calls begin with the response headers. If begin returns true,
-// the body goes to w as it arrives, and an aborted response aborts w too. Otherwise nothing is sent, and Stream returns
-// the body as Do would.
+// Stream sends a GET request. If its status is 200, Stream calls begin with the response headers when the first byte of
+// the body arrives. If begin returns true, the body goes to w as it arrives, and an aborted response aborts w too.
+// Otherwise, or if there is no body, nothing is sent, and Stream returns the response as Do would.
 func (c Client) Stream(w http.ResponseWriter, r Request, begin func(http.Header) bool) (resp Response, sent bool) {
 	request, err := c.newRequest(c.Browser.Context(), r)
 	if err != nil {
@@ -36,17 +36,13 @@ type streamer struct {
 	sent    *bool
 }
 
-// WriteHeader implements http.ResponseWriter.
-func (s streamer) WriteHeader(status int) {
-	if s.resp.Status == 0 && status == http.StatusOK {
-		*s.sent = s.begin(s.resp.Header)
-	}
-	s.recorder.WriteHeader(status)
-}
-
 // Write implements http.ResponseWriter.
 func (s streamer) Write(b []byte) (int, error) {
 	s.WriteHeader(http.StatusOK)
+	isFirst := !*s.sent && !s.resp.Cut && len(s.resp.Body) == 0 && len(b) > 0
+	if isFirst && s.resp.Status == http.StatusOK {
+		*s.sent = s.begin(s.resp.Header)
+	}
 	if *s.sent {
 		return s.browser.Write(b)
 	}

@@ -98,3 +98,15 @@ func TestAgeAndDates(t *testing.T) {
 		}
 	}
 }
+
+func TestReasonHasNoAdviceForPrograms(t *testing.T) {
+	for _, advice := range []string{
+		"The service is unavailable. Retry the request with the same X-Request-ID",
+		"Using the same 'X-Request-ID' header, retry your request after the time specified",
+	} {
+		resp := Response{Status: 503, Body: []byte(`{"issue":[{"diagnostics":"` + advice + `"}]}`)}
+		if got := resp.Reason(); got != "The cluster is not responding just now. Try again in a moment." {
+			t.Errorf("%s: %s", advice, got)
+		}
+	}
+}

@@ -120,8 +120,8 @@ function keepFresh(main) {
     busy = true;
     try {
       const answer = await fetch(location.href, { headers: { "Vertebra-Refresh": "1" }, redirect: "manual", signal: AbortSignal.timeout(patience) });
-      // The session has ended, or the caller may no longer see this: take it off the screen.
-      if (answer.type === "opaqueredirect" || [403, 404].includes(answer.status)) return reload();
+      // The session has ended, the caller may no longer see this, or it is no longer this patient's: take it off the screen.
+      if (answer.type === "opaqueredirect" || [403, 404, 409, 410].includes(answer.status)) return reload();
       if (!answer.ok) return warn("the node cannot update it now");
       const page = new DOMParser().parseFromString(await answer.text(), "text/html");
       keepingFocus(() => ["main", ".foot"].forEach((part) => morph(document.querySelector(part), page.querySelector(part))));

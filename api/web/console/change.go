@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"vertebra/api/web"
@@ -120,7 +121,8 @@ func (c *Console) apply(r *http.Request, p changePage, sent web.Confirmation, ta
 	if err != nil || digest(p.Intent, outlook) != sent.Seen {
 		return attempt{}
 	}
-	return attempt{Title: p.Title, Intent: p.Intent, NewShard: outlook.Split.New, Response: c.call(web.Detached(r), target, body, nil)}
+	return attempt{Title: p.Title, Intent: p.Intent, NewShard: outlook.Split.New, At: p.Status.At, seenFinished: new(atomic.Bool),
+		Response: c.call(web.Detached(r), target, body, nil)}
 }
 
 // digest identifies the result of a dry run.

@@ -1,13 +1,17 @@
 package console
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"html"
 	"math"
 	"net/http"
 	"net/http/httptest"
+	"regexp"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -228,6 +232,71 @@ func TestResendingTwiceSendsOnce(t *testing.T) {
 		c.ServeHTTP(w, r)
 		if page := pageOf(t, c, w.Header().Get("Location")); !strings.Contains(page, "2 deliveries are on their way") || resends != 2 {
 			t.Errorf("%d resends: %s", resends, page)
+		}
+	}
+}
+
+func TestAChangeHasAnEnd(t *testing.T) {
+	s := statusOf(t, 2, 0)
+	s.Settled = true
+	move := placement.Intent{Verb: "move", Shard: 1, From: "n1"} // which still has its replica
+	for _, c := range []struct {
+		intent                     placement.Intent
+		ago                        time.Duration
+		seen, finished, superseded bool
+	}{
+		{move, time.Second, false, false, false},
+		{move, time.Second, true, false, true},
+		{move, time.Minute, false, false, true},
+		{placement.Intent{Verb: "move", Shard: 1, To: "n1"}, time.Minute, false, true, false},
+		{placement.Intent{Verb: "drain", Node: "n1"}, time.Second, false, false, false},
+		{placement.Intent{Verb: "drain", Node: "n1"}, time.Minute, false, false, true},
+	} {
+		a := attempt{Intent: c.intent, At: s.At.Add(-c.ago), seenFinished: new(atomic.Bool)}
+		a.seenFinished.Store(c.seen)
+		if p := a.progressIn(httptest.NewRequest("GET", Path, nil), s); p.Finished != c.finished || p.Superseded != c.superseded {
+			t.Errorf("%+v: %+v", c, p)
+		}
+	}
+}
+
+func TestChangeAppliesOnceAndOnlyToItsDryRun(t *testing.T) {
+	s, changes := statusOf(t, 2, 0), 0
+	var outlook placement.Forecast
+	c := New(Config{
+		Preview: func(placement.Intent) (placement.Forecast, error) { return outlook, nil },
+		Admin: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.Method == http.MethodPost && r.Context().Err() == nil {
+				changes++
+			}
+			_ = json.NewEncoder(w).Encode(s)
+		}),
+	})
+	const path = changePath + "?verb=split&shard=1"
+	form := func() string {
+		fields := regexp.MustCompile(`name="request" value="(.*?)".*name="seen" value="(.*?)"`).FindStringSubmatch(pageOf(t, c, path))
+		return "sure=1&request=" + fields[1] + "&seen=" + fields[2]
+	}
+	confirm := func(form string) int {
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel() // as the second click of a double click does
+		w, r := httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, "POST", path, strings.NewReader(form))
+		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+		c.ServeHTTP(w, r)
+		return w.Code
+	}
+	for name, change := range map[string]func(){
+		"a new shard": func() { outlook.Split.New++ },
+		"a warning":   func() { outlook.Warnings = []string{"dc1 would stop it"} },
+		"a move":      func() { outlook.Moves = []placement.Move{{Shard: 1}} },
+	} {
+		changes = 0
+		confirmed, outdated := form(), form()
+		first := confirm(confirmed)
+		change()
+		got := []int{first, confirm(confirmed), confirm(outdated), changes}
+		if want := []int{http.StatusSeeOther, http.StatusSeeOther, http.StatusConflict, 1}; !slices.Equal(got, want) {
+			t.Errorf("%s: the statuses and the number of changes are %v, want %v", name, got, want)
 		}
 	}
 }

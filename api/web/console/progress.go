@@ -3,6 +3,8 @@ package console
 import (
 	"net/http"
 	"slices"
+	"sync/atomic"
+	"time"
 
 	"vertebra/api/web"
 	"vertebra/cluster/placement"
@@ -15,12 +17,22 @@ type attempt struct {
 	// NewShard is the shard that a split creates.
 	NewShard placement.ShardID
 	Response web.Response
+	// At is the cluster's time just before the change.
+	At time.Time
+	// seenFinished is set once a status has shown the change's result.
+	seenFinished *atomic.Bool
 }
+
+// statusDelay is how much older than an accepted change a status can be.
+const statusDelay = 15 * time.Second
 
 // progress says how far an accepted change has come.
 type progress struct {
 	Title    string
+	At       time.Time
 	Finished bool
+	// Superseded is set if the change is over, but the cluster does not have its result.
+	Superseded bool
 	// If set, Next is the operator's next step, and Command does it.
 	Next, Command string
 }
@@ -28,7 +40,7 @@ type progress struct {
 // progressIn judges a change by its result in a status. The absence of a move proves nothing, because the status may be
 // older than the change.
 func (a attempt) progressIn(r *http.Request, s placement.Status) *progress {
-	p := &progress{Title: a.Title, Finished: true}
+	p := &progress{Title: a.Title, At: a.At, Finished: true}
 	exists := func(id placement.ShardID) bool {
 		return slices.ContainsFunc(s.Shards, func(one placement.ShardStatus) bool { return one.ID == id })
 	}
@@ -41,6 +53,9 @@ func (a attempt) progressIn(r *http.Request, s placement.Status) *progress {
 			return concerned && !done(n)
 		})
 	}
+	// A short-lived result may fall between two updates of the page.
+	isOld := s.At.Sub(a.At) > statusDelay
+	p.Superseded = isOld && s.Settled
 	switch a.Verb {
 	case "split":
 		splitting := slices.ContainsFunc(s.Splits, func(one placement.SplitStatus) bool { return one.New == a.NewShard })
@@ -52,14 +67,23 @@ func (a attempt) progressIn(r *http.Request, s placement.Status) *progress {
 		hasLeft := a.From == "" || a.Shard == 0 || !holds(a.From) // every node keeps a replica of the control group
 		p.Finished = !moving && hasLeft && (a.To == "" || holds(a.To))
 	case "add":
-		p.Finished = s.Settled && all(func(n placement.NodeStatus) bool { return n.State == placement.Active })
+		hasSettled := s.Settled || a.seenFinished.Load() // later moves have other causes
+		p.Finished = hasSettled && all(func(n placement.NodeStatus) bool { return n.State == placement.Active })
 	case "drain":
 		p.Finished = all(func(n placement.NodeStatus) bool { return isDrained(s, n) })
+		draining := all(func(n placement.NodeStatus) bool { return n.State != placement.Active })
+		p.Superseded = isOld && !draining
 		what := web.Quote(a.Node)
 		if a.DataCentre != "" {
 			what = "--dc " + web.Quote(a.DataCentre)
 		}
 		p.Next, p.Command = "You can stop it for repairs and add it again later, or remove it for good:", command(r, "vertebra cluster remove "+what)
+	}
+	if p.Finished {
+		a.seenFinished.Store(true)
+		p.Superseded = false
+	} else if a.seenFinished.Load() {
+		p.Superseded = true
 	}
 	return p
 }

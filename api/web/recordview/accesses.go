@@ -60,7 +60,9 @@ var serviceWords = map[string]string{
 	"patientprescriptions": "prescriptions", "patientrecord": "whole record", "recordsearch": "search of the record",
 	"pointers": "list of records elsewhere", "locator": "list of records elsewhere", "retrieval": "documents held elsewhere",
 	"preferences": "data-sharing choices", "proxies": "people who act for you", "registration": "GP registration",
-	"ereferrals": "referrals", "summaries": "GP summary",
+	"ereferrals": "referrals", "summaries": "GP summary", "implants": "implants", "prescriptions": "prescriptions",
+	"referrals": "referrals", "servicedirectory": "referrals", "mailboxes": "messages about you",
+	"retention": "how long your records are kept", "operator": "upkeep of this service",
 }
 
 // earlierAccesses shows a later page of the history. about is the NHS number, a space and the API's query.
@@ -110,13 +112,13 @@ func (a *accesses) add(event gjson.Result, caller string) {
 	v.first = at
 	v.Requests++
 	service, _, _ := strings.Cut(event.Get("subtype.0.code").Str, "/")
-	if part := cmp.Or(serviceWords[service], service); !slices.Contains(v.Parts, part) {
+	if part := cmp.Or(serviceWords[service], "other parts of your record"); !slices.Contains(v.Parts, part) {
 		v.Parts = append(v.Parts, part)
 	}
 }
 
 // callerOf names the person or organisation behind an access to the record with an NHS number. An application's key
-// means nothing to a patient, so it appears only if the access has no organisation.
+// means nothing to a patient, so it is not shown.
 func callerOf(event gjson.Result, names organisationNames, number string) string {
 	agent := func(system string) gjson.Result { return event.Get(`agent.#(who.identifier.system%"*` + system + `")`) }
 	person, organisation, application := agent("nhs-number"), agent("ods-organization-code"), agent("application")
@@ -130,7 +132,7 @@ func callerOf(event gjson.Result, names organisationNames, number string) string
 	case organisation.Exists():
 		return names.of(web.Organisation(organisation.Get("who")))
 	case application.Exists():
-		return "A computer system (" + web.Organisation(application.Get("who")) + ")"
+		return "A computer system that named no organisation"
 	}
 	return web.Organisation(event.Get("agent.0.who"))
 }

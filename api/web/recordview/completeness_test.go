@@ -40,7 +40,9 @@ func generatedPatient(rng *rand.Rand) (patient map[string]any, values []*string)
 	extension := func() any {
 		url := "https://example.org/Extension-UKCore-" + oneOf("NominatedPharmacy", "NHSCommunication", "ContactPreference", "New")
 		return object{"url": url, "valueReference": reference(), "extension": []any{
-			object{"url": "language", "valueCodeableConcept": object{"coding": []any{object{"code": text(), "display": text()}}}},
+			object{"url": "language", "valueCodeableConcept": object{"coding": []any{
+				object{"code": text(), "display": text()}, object{"system": text(), "code": text(), "display": text()},
+			}}},
 			object{"url": "interpreterRequired", "valueBoolean": text()},
 		}}
 	}
@@ -153,6 +155,8 @@ func TestDocuments(t *testing.T) {
 		{200, "text/plain; charset=iso-8859-1", "Give 50 \xb5g", false, []string{"Give 50 µg"}},
 		{200, "text/plain", "Give 50 µg of \xc2", true, []string{"Give 50 µg", incomplete}},
 		{200, "text/html", "", false, []string{incomplete}},
+		{200, "application/pdf", "", false, []string{incomplete}},
+		{200, "", "", true, []string{incomplete}},
 		{200, "text/html", `"><script>`, false, []string{`sandbox srcdoc="&#34;&gt;&lt;script&gt;"`}},
 		{200, "application/fhir+json", "{}", false, []string{"filename=document.json"}},
 		{302, "text/html", "", false, []string{"pointed to another address"}},
@@ -187,5 +191,14 @@ func TestDocuments(t *testing.T) {
 				t.Errorf("%+v: the way back loses the consent: %q", c, about)
 			}
 		}
+	}
+}
+
+func TestARepeatedEntryIsAChange(t *testing.T) {
+	const entry = `{"relationship":[{"text":"Carer"}]}`
+	history := bundleOf(`{"contact":[`+entry+`,`+entry+`]}`, `{"contact":[`+entry+`]}`)
+	changes := web.ReadHistory(web.Response{Body: []byte(history.body)}, web.Date).Versions[0].Changes
+	if got := fmt.Sprint(changes); !strings.Contains(got, "Contacts  relationship: Carer") {
+		t.Errorf("got %s", got)
 	}
 }

@@ -133,7 +133,7 @@ func isShown(header http.Header) bool {
 	return header.Get("Content-Encoding") == "" && (strings.HasPrefix(kind, "text/") || strings.HasPrefix(kind, "image/"))
 }
 
-// setContent sets what the page shows of a response for which isShown is true.
+// setContent sets what the page shows of a response that is empty, or for which isShown is true.
 func (p *documentPage) setContent(resp web.Response) {
 	p.Incomplete = resp.Cut
 	switch kind, _ := mediaType(resp.Header); {

@@ -2,6 +2,7 @@ package recordview
 
 import (
 	"net/http"
+	"net/url"
 	"path"
 	"strings"
 	"time"
@@ -23,27 +24,35 @@ type decisionForm struct {
 	Calls  []web.Response
 }
 
-// decide returns the form for an operation, or applies the form that was sent. shown is the operation's preview, or nil
-// if it has none. If done is true, the response has been written.
-func (o officeRequest) decide(shown *preview, operation string, all ...parameter) (form decisionForm, done bool) {
-	form = decisionForm{Confirmation: web.NewConfirmation(shown.state()), Status: http.StatusOK}
+// unknownPage is the body of the page "unknown". Fields repeats the form that was sent.
+type unknownPage struct {
+	Reason string
+	Fields url.Values
+	Calls  []web.Response
+}
+
+// decide applies the form that was sent, if any, and otherwise returns a new one. If done is true, the response has been
+// written. A page calls it before it reads anything, so that a repeat finds its result even while a record is
+// unavailable. The page then sets the form's Seen from its preview.
+func (o officeRequest) decide(operation string, all ...parameter) (form decisionForm, done bool) {
+	form = decisionForm{Confirmation: web.NewConfirmation(""), Status: http.StatusOK}
 	if !o.posted() {
 		return form, false
 	}
 	const changed = "Nothing was changed, because a record has changed since you saw it. Check the page again."
-	sent := web.ConfirmationOf(o.r)
+	sent, hasPreview := web.ConfirmationOf(o.r), operation != "review"
 	form.Reason, form.Problem = o.typedReason()
 	switch {
 	case form.Problem != "":
 		form.Status, form.Problem = http.StatusBadRequest, "Nothing was changed. "+form.Problem
 		return form, false
-	case shown != nil && sent.Seen == "" && shown.OK():
+	case hasPreview && sent.Seen == "": // the form's preview had failed
 		form.Status, form.Problem = http.StatusConflict, changed
+		if now := o.preview(operation, all...); !now.OK() {
+			form.Status, form.Problem = max(now.Status, http.StatusBadRequest), "Nothing was changed. "+now.Problem()
+		}
 		return form, false
-	case shown != nil && sent.Seen == "":
-		form.Status, form.Problem = max(shown.Status, http.StatusBadRequest), "Nothing was changed. "+shown.Problem()
-		return form, false
-	case shown != nil: // the API compares it, unless it recognises a repeat
+	case hasPreview: // the API compares it, unless it recognises a repeat
 		all = append(all, textParameter(stateParameter, sent.Seen))
 	}
 	req := identityRequest(operation, append(all, textParameter("reason", form.Reason))...)
@@ -61,11 +70,13 @@ func (o officeRequest) decide(shown *preview, operation string, all ...parameter
 	case resp.Status == http.StatusUnauthorized:
 		o.endSession(o.w, o.r, endedURL)
 		return form, true
+	// A rate limit may have rejected the repeat of a form that took effect.
+	case resp.Cut, resp.Status >= http.StatusInternalServerError, resp.Status == http.StatusTooManyRequests:
+		o.r.PostForm.Set("request", sent.RequestID)
+		o.render(form.Status, "unknown", "Outcome of a change", unknownPage{resp.Reason(), o.r.PostForm, form.Calls})
+		return form, true
 	case resp.Status == http.StatusPreconditionFailed:
 		form.Status, form.Problem = http.StatusConflict, changed
-	case resp.Cut || resp.Status >= http.StatusInternalServerError:
-		form.Confirmation = sent
-		form.Problem = "The change may or may not have been made. It is safe to send the form again. " + resp.Reason()
 	default:
 		form.Problem = "Nothing was changed. " + errorText(resp)
 	}
@@ -86,13 +97,18 @@ type pairPage struct {
 
 // pair compares two patients, and records that they are two people.
 func (o officeRequest) pair() {
+	form, done := o.decide("not-duplicate", pairParameters(o.Number, o.Other)...)
+	if done {
+		return
+	}
 	shown := o.previewPair(o.Number, o.Other)
+	form.Seen = shown.state()
 	c, ok := o.compare("First record", "Second record")
 	if !ok {
 		return
 	}
 	first, second := c.Columns[0].Number(), c.Columns[1].Number()
-	body := pairPage{Comparison: c, TwoPeople: len(shown.Warnings) > 0, Merges: [2]string{
+	body := pairPage{Comparison: c, Form: form, TwoPeople: len(shown.Warnings) > 0, Merges: [2]string{
 		o.link(mergePath, officeCase{Number: second, Other: first, Practice: o.Practice}),
 		o.link(mergePath, officeCase{Number: first, Other: second, Practice: o.Practice}),
 	}}
@@ -103,13 +119,7 @@ func (o officeRequest) pair() {
 		}
 		body.Undo = web.Link{Text: web.Number(merged), URL: o.link(unmergePath, officeCase{Number: merged})}
 	}
-	patients := pairParameters(o.Number, o.Other)
-	o.Number, o.Other = first, second
-	form, done := o.decide(&shown, "not-duplicate", patients...)
-	body.Form = form
-	if !done {
-		o.render(form.Status, "pair", "Compare two records", body)
-	}
+	o.render(form.Status, "pair", "Compare two records", body)
 }
 
 func pairParameters(number, other string) []parameter {
@@ -131,11 +141,8 @@ type preview struct {
 	Records     []recordCount
 }
 
-// state returns the state of the records that were previewed, or "" if p is nil or has failed.
-func (p *preview) state() string {
-	if p == nil {
-		return ""
-	}
+// state returns the state of the records that were previewed, or "" if the preview has failed.
+func (p preview) state() string {
 	return p.Get(`parameter.#(name=="` + stateParameter + `").valueString`).Str
 }
 
@@ -191,16 +198,17 @@ type changePage struct {
 // merge previews and confirms a merge.
 func (o officeRequest) merge() {
 	patients := []parameter{patientParameter("source-patient", o.Number), patientParameter("target-patient", o.Other)}
+	form, done := o.decide("merge", patients...)
+	if done {
+		return
+	}
 	shown := o.preview("merge", patients...)
+	form.Seen = shown.state()
 	c, ok := o.compare("Merged away", "Kept")
 	if !ok {
 		return
 	}
-	form, done := o.decide(&shown, "merge", patients...)
-	switch {
-	case done:
-		return
-	case c.OnePatient() && !o.posted():
+	if c.OnePatient() && !o.posted() {
 		o.redirect(pairPath, o.officeCase)
 		return
 	}
@@ -213,7 +221,12 @@ func (o officeRequest) merge() {
 // unmerge previews and confirms the end of a merge.
 func (o officeRequest) unmerge() {
 	patient := patientParameter("patient", o.Number)
+	form, done := o.decide("unmerge", patient)
+	if done {
+		return
+	}
 	shown := o.preview("unmerge", patient)
+	form.Seen = shown.state()
 	read := o.api().Do(readPatient(o.Number))
 	body := changePage{Back: officePath}
 	// A number that is merged into an invalidated one cannot be read, but can be unmerged.
@@ -222,13 +235,6 @@ func (o officeRequest) unmerge() {
 			return
 		}
 		body.Survivor = web.Patient{Result: gjson.ParseBytes(read.Body), Now: o.Now()}
-	}
-	if survivor := body.Survivor.Number(); survivor != o.Number { // otherwise the form may be a repetition
-		o.Other = survivor
-	}
-	form, done := o.decide(&shown, "unmerge", patient)
-	if done {
-		return
 	}
 	body.officeCase, body.Form, body.Preview = o.officeCase, form, shown
 	body.Calls = append(form.Calls, read, body.Preview.Response)

@@ -43,7 +43,7 @@ func (o officeRequest) review() {
 			form.Status, form.Problem = http.StatusBadRequest, "Nothing was changed. "+problem
 		} else {
 			var done bool
-			if form, done = o.decide(nil, "review", append(items, patient)...); done {
+			if form, done = o.decide("review", append(items, patient)...); done {
 				return
 			}
 		}

@@ -2,6 +2,7 @@ package recordview
 
 import (
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -47,21 +48,32 @@ func TestComparisonMarksOnlyKnownDifferences(t *testing.T) {
 	}
 }
 
-// An unknown outcome must keep its request ID, so that sending the form again cannot start a second operation.
+// An unknown outcome must keep its request ID and its preview, so that sending the form again cannot start a second
+// operation. That must not depend on reading the records, which fails too.
 func TestDecisionAfterAnError(t *testing.T) {
 	const first = "11c46f5f-cdef-4865-94b2-0ee0edcc26da"
-	for status, want := range map[int]string{409: "Nothing was changed", 503: "may or may not", 504: "may or may not"} {
-		api := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			if id := r.Header.Get("X-Request-ID"); id != first {
-				t.Errorf("the request ID is %q", id)
+	pages := map[string]func(officeRequest){
+		"merge": officeRequest.merge, "unmerge": officeRequest.unmerge, "not-duplicate": officeRequest.pair,
+	}
+	for operation, serve := range pages {
+		for status, unknown := range map[int]bool{409: false, 412: false, 429: true, 503: true, 504: true} {
+			changes := 0
+			api := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				body, _ := io.ReadAll(r.Body)
+				state := gjson.GetBytes(body, `parameter.#(name=="preview-state").valueString`).Str
+				if strings.HasSuffix(r.URL.Path, "$"+operation) && r.Header.Get("X-Request-ID") == first && state == "s1" {
+					changes++
+				}
+				w.WriteHeader(status)
+			})
+			w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/", nil)
+			r.PostForm = url.Values{"request": {first}, "seen": {"s1"}, "reason": {"case 1"}}
+			serve(officeRequest{view: &view{Config: Config{API: api, Now: time.Now}, pages: parsedPages}, w: w, r: r})
+			fields := fmt.Sprint(groupsOf(`type="hidden" name="\w+" value="([^"]*)`, w.Body.String()))
+			repeatable := strings.Contains(w.Body.String(), "may or may not") && fields == "[case 1 "+first+" s1]"
+			if changes != 1 || repeatable != unknown {
+				t.Errorf("%s, %d: %d changes, and the page %s", operation, status, changes, w.Body)
 			}
-			w.WriteHeader(status)
-		})
-		r := httptest.NewRequest(http.MethodPost, "/", nil)
-		r.PostForm = url.Values{"request": {first}, "reason": {"case 1"}}
-		form, done := officeRequest{view: &view{Config: Config{API: api}}, r: r}.decide(nil, "merge")
-		if done || !strings.Contains(form.Problem, want) || (form.RequestID == first) != (status >= 500) {
-			t.Errorf("%d: %+v", status, form)
 		}
 	}
 }

@@ -27,14 +27,16 @@ type registry struct {
 	ID, Title string
 	// None is the text of an empty panel.
 	None string
+	// Own is set if the user is the patient.
+	Own bool
 }
 
 // readRegistries returns a patient's implants and results. Only the patient may also list registrations. Like the other
 // clinical panels, these are not requested for a restricted patient.
 func readRegistries(client web.Client, p personPage) []registry {
 	all := []registry{
-		{ID: "implants", Title: "Implants", None: "No implants recorded."},
-		{ID: "results", Title: "Laboratory results", None: "No results recorded."},
+		{ID: "implants", Title: "Implants", None: "No implants recorded.", Own: p.Own},
+		{ID: "results", Title: "Laboratory results", None: "No results recorded.", Own: p.Own},
 	}
 	if p.Restricted() {
 		return all
@@ -49,7 +51,7 @@ func readRegistries(client web.Client, p personPage) []registry {
 	}
 	all[1].None = "None to show. A final result appears here after seven days."
 	tasks := client.Do(web.Request{Target: registrationsPath + search})
-	return append(all, registry{panelOf(tasks, "Task", readRegistration), "registration", "GP registration", "No applications."})
+	return append(all, registry{panelOf(tasks, "Task", readRegistration), "registration", "GP registration", "No applications.", true})
 }
 
 func readImplant(r gjson.Result) registryEntry {

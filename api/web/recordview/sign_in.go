@@ -27,7 +27,12 @@ type roleChoice struct{ ID, Job, Organisation string }
 
 // jobNames maps the last part of a role's code to words for it. Any other job is shown by that part.
 var jobNames = map[string]string{
-	"R8000": "Clinical practitioner", "R8001": "Nurse", "R8003": "Health professional", access.BackOfficeRole: "Back office",
+	"R0001": "Privacy officer", "R8000": "Clinical practitioner", "R8001": "Nurse", "R8002": "Nurse manager",
+	"R8003": "Health professional", "R8004": "Healthcare student", "R8005": "Biomedical scientist",
+	"R8006": "Medical secretary", "R8007": "Clinical coder", "R8008": "Administrative or clinical support",
+	"R8009": "Receptionist", "R8010": "Clerical worker", "R8011": "Clerical manager", "R8012": "Information officer",
+	"R8013": "Health records manager", "R8014": "Social worker", access.BackOfficeRole: "Back office",
+	"R8016": "Midwife", "R8017": "Midwife manager", "R8024": "Bank staff",
 }
 
 func (v *view) roleChoices(r *http.Request, roles []access.UserRole) (all []roleChoice) {
