@@ -2,14 +2,18 @@ package system
 
 import (
 	"context"
+	"encoding/json"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"testing"
 	"time"
 
+	"vertebra/api/fhir"
 	"vertebra/cmd/vertebra/cli"
 	"vertebra/lab/testenv"
+	"vertebra/storage/record"
 )
 
 // TestPagesInABrowser exercises every page and action in headless Chromium, with axe-core; see
@@ -27,6 +31,31 @@ func TestAPIPageInABrowser(t *testing.T) {
 	chromium := requireBrowser(t)
 	node := startProcess(t, builtBinary(t), "dev")
 	runBrowserScript(t, "api_page.js", "CHROMIUM="+chromium, "CLIENTS="+node.base())
+}
+
+func TestRecordsInABrowser(t *testing.T) {
+	chromium := requireBrowser(t)
+	node := startProcess(t, builtBinary(t), "dev", "--patients", "3")
+	runBrowserScript(t, "records.js", "CHROMIUM="+chromium, "CLIENTS="+node.base(), "ADMIN=http://"+node.admin)
+}
+
+func TestConsoleInABrowser(t *testing.T) {
+	chromium := requireBrowser(t)
+	node := startSandbox(t, builtBinary(t), 3, "--patients", "0", "--slow-request", "1us")
+	runBrowserScript(t, "console.js", "CHROMIUM="+chromium, "CLIENTS="+node.base(), "ADMIN=http://"+node.admin)
+}
+
+func TestBackOfficeOutageInABrowser(t *testing.T) {
+	chromium := requireBrowser(t)
+	node := startSandbox(t, builtBinary(t), 5, "--patients", "0", "--shards", "5")
+	slots := map[fhir.Number]record.Slot{}
+	for candidate := 9996100000; len(slots) < 100; candidate++ {
+		if number, valid := fhir.ParseNumber(strconv.Itoa(candidate)); valid {
+			slots[number] = record.Subject(number).Slot()
+		}
+	}
+	runBrowserScript(t, "office_outage.js", "CHROMIUM="+chromium, "CLIENTS="+node.base(), "ADMIN=http://"+node.admin,
+		"SLOTS="+string(resultOf(json.Marshal(slots)).must(t)))
 }
 
 var browserFolder = filepath.Join("testdata", "browser")
@@ -74,7 +103,7 @@ func reportOfFailedRun(t *testing.T) string {
 	report := filepath.Join(t.TempDir(), "report.html")
 	cmd := exec.CommandContext(t.Context(), builtBinary(t), "bench", "run", "--nodes", "1", "--people", "100",
 		"--workload", "demographics", "--rate", "50", "--warm-up", "0s", "--measure", "5s", "--break", "kill:n1:1s:2s",
-		"--html", report)
+		"--check-targets", "--p99-reads", "20s", "--p99-writes", "20s", "--html", report)
 	out, err := cmd.CombinedOutput()
 	if cmd.ProcessState.ExitCode() != cli.ExitFindings {
 		t.Fatalf("the benchmark did not fail: %v\n%s", err, out)

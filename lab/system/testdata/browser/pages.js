@@ -1,91 +1,16 @@
 // Uses every page and action in Chromium. TestPagesInABrowser starts the sandbox of four nodes, fills it from ../pages.txt and
-// runs this file. With VERTEBRA_SCREENSHOTS it also leaves a picture of each page in that folder.
+// runs this file.
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { createServer } from "node:http";
-import { createRequire } from "node:module";
-import { after, afterEach, test } from "node:test";
-import { chromium } from "playwright-core";
+import { test } from "node:test";
+import {
+  ADMIN, CLIENTS, browser, call, change, confirm, find, follow, inspect, open, patients, press, sees, shows, summaryOf, tokenOf,
+} from "./browser.js";
 
-const { CHROMIUM, CLIENTS, ADMIN, REPORT, VERTEBRA_SCREENSHOTS: screenshots } = process.env;
-const axe = readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.min.js"), "utf8");
-const patients = "/personal-demographics/FHIR/R4/Patient";
-
-const browser = await chromium.launch({
-  executablePath: CHROMIUM,
-  args: ["--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking", "--disable-component-update", "--disable-sync"],
-});
-after(() => browser.close());
-
-// faults are what must never happen on any page.
-const faults = [];
-afterEach(async () => {
-  await Promise.all(browser.contexts().map((context) => context.close()));
-  assert.deepEqual(faults.splice(0), []);
-});
-
-async function open(url, options) {
-  const context = await browser.newContext({ viewport: { width: 1366, height: 850 }, reducedMotion: "reduce", ...options });
-  context.setDefaultTimeout(60_000);
-  context.on("request", (request) => {
-    if (![CLIENTS, ADMIN].includes(new URL(request.url()).origin)) faults.push(`a request leaves the node: ${request.url()}`);
-    if (/999\d{7}|okafor|margaret|pennycook/i.test(request.url())) faults.push(`a person is in a URL: ${request.url()}`);
-  });
-  const page = await context.newPage();
-  page.on("pageerror", (error) => faults.push(`script: ${error}`));
-  page.on("dialog", (dialog) => faults.push("stored text ran as a script") && dialog.dismiss());
-  page.on("console", (line) => /Content Security Policy/.test(line.text()) && faults.push(line.text()));
-  await page.goto(url);
-  return page;
-}
-
-const shows = (page, text, within = "main") => page.locator(within).getByText(text).locator("visible=true").first().waitFor();
-const press = (page, name) => page.getByRole("button", { name }).first().click();
-const follow = (page, name) => page.getByRole("link", { name }).first().click();
-
-async function find(page, line) {
-  await page.goto(CLIENTS + "/records/");
-  await page.getByRole("textbox").fill(line);
-  await Promise.all([page.waitForURL(/\/records\/./), page.keyboard.press("Enter")]);
-}
-
-// inspect holds a page to axe-core and to the width of its screen: on a desk, in the dark, and on a small phone.
-async function inspect(page, name) {
-  await page.waitForLoadState();
-  await page.evaluate(axe);
-  for (const [suffix, colorScheme, width] of [["-dark", "dark", 1366], ["-phone", "light", 320], ["", "light", 1366]]) {
-    await page.emulateMedia({ colorScheme });
-    await page.setViewportSize({ width, height: 850 });
-    const { violations, passes } = await page.evaluate((dark) => window.axe.run({ iframes: false, resultTypes: ["violations"], ...(dark && { runOnly: ["color-contrast"] }) }), colorScheme === "dark");
-    assert.ok(passes.length > 0, "axe-core has looked");
-    for (const { id, nodes } of violations) faults.push(`${name}${suffix}: ${id}: ${nodes[0].html.slice(0, 200)}`);
-    if (await page.evaluate(() => document.documentElement.scrollWidth > innerWidth)) faults.push(`${name}${suffix} scrolls sideways`);
-    if (await page.locator(".band").evaluateAll((bands) => bands.some((b) => b.scrollWidth > b.clientWidth))) faults.push(`${name}${suffix} clips the banner`);
-    if (screenshots) await page.screenshot({ path: `${screenshots}/${name}${suffix}.png`, fullPage: true });
-  }
-  const { bytes, paint } = await page.evaluate(() => ({
-    bytes: performance.getEntries().filter((e) => e.decodedBodySize && e.initiatorType !== "fetch").reduce((sum, e) => sum + e.decodedBodySize, 0),
-    paint: performance.getEntriesByName("first-contentful-paint")[0]?.startTime,
-  }));
-  if (!(bytes > 0 && bytes < 300_000)) faults.push(`${name} has ${bytes} bytes with its assets`);
-  console.log(`${name}: ${Math.round(bytes / 1000)} kB, first paint after ${Math.round(paint)} ms`);
-}
-
-// call makes a call as another system does.
-async function call(url, body, { method = "POST", ...headers } = {}) {
-  const answer = await fetch(url, { method, body: body && JSON.stringify(body), headers: { "Content-Type": "application/json", "X-Request-ID": randomUUID(), ...headers } });
-  assert.ok(answer.ok, `${method} ${url}: ${answer.status} ${await answer.clone().text()}`);
-  return answer;
-}
-const tokenOf = async (persona) => (await (await call(CLIENTS + "/sandbox/v1/token", { persona })).json()).access_token;
-
-async function change(number, patch) {
-  const url = `${CLIENTS}${patients}/${number}`;
-  const version = (await call(url, undefined, { method: "GET" })).headers.get("ETag");
-  await call(url, { patches: [patch] }, { method: "PATCH", "If-Match": version, "Content-Type": "application/json-patch+json" });
-}
+const { REPORT } = process.env;
 
 test("a developer reads the manual and sends a request from the API's forms", async () => {
   const page = await open(CLIENTS);
@@ -133,6 +58,11 @@ test("a benchmark's report shows its verdict first, and its charts are readable 
   const headings = await page.locator("h2").allTextContents();
   assert.deepEqual([...headings.slice(0, 2), headings.at(-1)], ["FAILED", "Timeline", "Method"]);
   await inspect(page, "report");
+  await sees(page, "report-targets", "the run met");
+  assert.doesNotMatch(await page.locator(".verdict").innerText(), /missed/, "failures are not blamed on latency");
+  const bands = await page.locator(".plot:visible .shaded").evaluateAll((all) => all.map((band) => band.getBoundingClientRect().x));
+  assert.equal(await page.locator("figure:has(.shaded)", { hasText: "CPU" }).count(), 1);
+  assert.ok(Math.max(...bands) - Math.min(...bands) < 1, `the fault begins at ${bands}`);
   for (const width of [1366, 320]) {
     await page.setViewportSize({ width, height: 850 });
     const checks = await page.locator(".checks").boundingBox();
@@ -469,18 +399,15 @@ test("a sign-out clears every tab", async () => {
   await shows(list, "people match");
   await third.goto(CLIENTS);
   await press(third, "Sign out");
-  for (const tab of [page, list]) await shows(tab, "This link is no longer valid");
+  for (const tab of [page, list]) await sees(tab, "signed-out", "This link is no longer valid");
 });
 
 test("a long list of allergies is complete in the banner, readable, and covers no heading", async () => {
   const number = "9995000040", substances = ["Penicillin", "Ibuprofen", "Codeine", "Latex", "Peanut", "Wasp venom"];
-  const summary = JSON.parse(readFileSync("../../../../api/web/recordview/example/summary.json", "utf8")
-    .replaceAll("9995000008", number).replaceAll("{{today}}", new Date().toISOString().slice(0, 10)));
-  const composition = summary.entry.find(({ resource }) => resource.resourceType === "Composition").resource;
-  summary.identifier.value = composition.identifier.value = randomUUID();
-  const section = (title, xhtml) => ({ title, text: { status: "generated", div: `<div xmlns="http://www.w3.org/1999/xhtml">${xhtml}</div>` } });
-  composition.section = [section("Risks", "<p>Reacted badly to plasters</p>"), section("Allergies",
-    `<table><tr><th>Causative agent</th><th>Description</th></tr>${substances.map((s) => `<tr><td>${s}</td><td>Rash</td></tr>`).join("")}</table>`)];
+  const rows = substances.map((s) => `<tr><td>${s}</td><td>Rash</td></tr>`).join("");
+  const summary = summaryOf(number, {
+    Risks: "<p>Reacted badly to plasters</p>", Allergies: `<table><tr><th>Causative agent</th><th>Description</th></tr>${rows}</table>`,
+  });
   await call(CLIENTS + "/summary-care-record/FHIR/R4/Bundle", summary, { Authorization: "Bearer " + (await tokenOf("user:clinician")), "Content-Type": "application/fhir+json" });
   const page = await open(CLIENTS);
   await find(page, number);
@@ -490,6 +417,9 @@ test("a long list of allergies is complete in the banner, readable, and covers n
   await inspect(page, "person-allergies");
   await page.setViewportSize({ width: 320, height: 600 });
   await shows(page, "Allergies: 6, listed at the top", ".slip");
+  await follow(page, "Prescriptions");
+  const slip = await page.locator(".slip p").boundingBox(), heading = await page.locator("#prescriptions h2").boundingBox();
+  assert.ok(slip.height < 600 / 4 && heading.y >= slip.y + slip.height, `the banner is ${slip.height} high, and the heading at ${heading.y}`);
 });
 
 test("the full record shows a dose, and each jump link reveals a panel with data", async () => {
@@ -546,12 +476,6 @@ test("a leader is transferred, a node drained and added, a shard split and merge
   while (!isLedAsPlanned((await status()).shards[1])) await page.waitForResponse(/console/);
   await page.goto(ADMIN + "/console/change");
   await inspect(page, "change");
-  const confirm = async (subject) => {
-    await page.getByLabel("To confirm, type").fill(subject);
-    await page.getByRole("button", { name: /now$/ }).dblclick({ delay: 30 });
-    await shows(page, /has accepted your change|Nothing was changed|did not confirm the change|would be rejected/);
-    assert.match(await page.locator("main").textContent(), /has accepted your change/);
-  };
   const dryRun = async (form, choices) => {
     await page.goto(ADMIN + "/console/change");
     for (const [name, value] of Object.entries(choices)) await page.getByRole("form", { name: form }).locator(`[name=${name}]`).selectOption(value);
@@ -560,7 +484,7 @@ test("a leader is transferred, a node drained and added, a shard split and merge
   const { leader, replicas } = (await status()).shards[1];
   const follower = replicas.find(({ node }) => node !== leader).node;
   await dryRun("Transfer leadership", { shard: "1", to: follower });
-  await confirm("1");
+  await confirm(page, "1");
   assert.equal((await status()).shards[1].preferred, follower);
 
   await follow(page, /^n4$/);
@@ -569,31 +493,36 @@ test("a leader is transferred, a node drained and added, a shard split and merge
   await follow(page, "Show what a drain would do");
   await shows(page, "vertebra cluster drain n4");
   await inspect(page, "dry-run");
-  await confirm("n4");
+  await confirm(page, "n4");
   await shows(page, "is drained: it may be removed");
   await shows(page, "0 moves under way");
-  await shows(page, "It is complete. You can stop it");
+  await sees(page, "console-drained", "Drain n4", "It is complete. You can stop it", "vertebra cluster remove n4");
+  const drained = page.url();
+  await page.goto(ADMIN + "/console/nodes/n4");
+  await sees(page, "node-drained", "n4 in dc4 is drained");
 
   await dryRun("Move a replica", { shard: "1", from: "n1", to: "n4" });
   await shows(page, "This would be rejected");
   await dryRun("Add a node", { node: "n4" });
-  await confirm("n4");
+  await confirm(page, "n4");
   await shows(page, "serving", "tr:has-text('dc4')");
+  await page.goto(drained);
+  await shows(page, "has since been reversed");
   await dryRun("Split a shard", { shard: "2" });
   await shows(page, "A split cannot be cancelled");
-  await confirm("2");
+  await confirm(page, "2");
   await shows(page, "6 shards");
   while (!(await status()).settled) await page.waitForResponse(/console/);
   await dryRun("Merge two shards", { shard: "2", with: "5" });
   await shows(page, "A merge cannot be cancelled");
-  await confirm("2");
+  await confirm(page, "2");
   await shows(page, "5 shards");
   while (!(await status()).settled) await page.waitForResponse(/console/);
 
   const held = (await status()).shards[1].replicas.map(({ node }) => node);
   const free = ["n1", "n2", "n3", "n4"].find((node) => !held.includes(node));
   await dryRun("Move a replica", { shard: "1", from: held[2], to: free });
-  await confirm("1");
+  await confirm(page, "1");
 });
 
 test("a dead letter is sent again", async (t) => {
