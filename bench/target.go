@@ -32,7 +32,7 @@ type Target struct {
 	MaxAge time.Duration
 	// Attempts limits the attempts of each request, except on a stream. Zero means one.
 	Attempts int
-	// DataCentre is the location of the node and its clients.
+	// DataCentre is the location of the node, and in a cluster that the benchmark starts also of its clients.
 	DataCentre string
 
 	// If set, tokens replaces Token, and requests carry no gateway headers.
@@ -100,18 +100,34 @@ func SignIn(ctx context.Context, targets []Target, p *profile.Profile) (signOut 
 	return signOut, nil
 }
 
-// discoverGRPC returns the node's gRPC address. It takes only the port from the cluster, so that the benchmark connects
-// to no host that the user has not named.
-func (t Target) discoverGRPC(ctx context.Context) (string, error) {
+// DiscoverDataCentre returns the data centre of the node. It returns "" if the cluster lists no node at the target's
+// address, as for a load balancer, or does not list its nodes to this caller.
+func (t Target) DiscoverDataCentre(ctx context.Context) string {
+	node, _ := t.discover(ctx) // the run reports a node that cannot be reached
+	return node.DataCentre
+}
+
+// discover returns what the cluster says about the node.
+func (t Target) discover(ctx context.Context) (client.Node, error) {
 	config := t.clientConfig()
 	config.DisableDiscovery = false
 	c, err := client.New(ctx, config)
 	if err != nil {
-		return "", err
+		return client.Node{}, err
 	}
 	defer c.Close()
+	return c.Nodes()[0], nil
+}
+
+// discoverGRPC returns the node's gRPC address. It takes only the port from the cluster, so that the benchmark connects
+// to no host that the user has not named.
+func (t Target) discoverGRPC(ctx context.Context) (string, error) {
+	node, err := t.discover(ctx)
+	if err != nil {
+		return "", err
+	}
 	host, _, _ := net.SplitHostPort(t.HTTP) // the client has connected to it
-	_, port, err := net.SplitHostPort(c.Nodes()[0].GRPC)
+	_, port, err := net.SplitHostPort(node.GRPC)
 	if err != nil {
 		return "", fmt.Errorf("bench: the cluster lists no node at %s: set --grpc", t.HTTP)
 	}

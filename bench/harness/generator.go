@@ -1,10 +1,13 @@
 package harness
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
+	"vertebra/bench"
 	"vertebra/bench/outcome"
 	"vertebra/consensus/pacing"
 )
@@ -28,6 +31,27 @@ func (s *Stage) RunGenerator(ctx context.Context, g outcome.Generator, measure f
 		}
 		r = r.Shift(-int(waited.Seconds()))
 		r.Generator = &g
+	} else {
+		r.Settings.GeneratorCentre = g.DataCentre
 	}
 	return r, err
+}
+
+// locate sets the data centres under which the results of running nodes are reported. If the nodes may be in several,
+// each has its own, or its address if that is unknown. Otherwise the generator's location says more.
+func (s *Stage) locate(ctx context.Context, targets []bench.Target) {
+	centres := make([]string, len(targets))
+	for i, t := range targets {
+		if centres[i] = t.DataCentre; centres[i] == "" {
+			centres[i] = t.DiscoverDataCentre(ctx)
+		}
+	}
+	several := slices.ContainsFunc(centres[1:], func(centre string) bool { return centre == "" || centre != centres[0] })
+	for i, centre := range centres {
+		name := cmp.Or(s.plan.GeneratorCentre, centre)
+		if several {
+			name = cmp.Or(centre, targets[i].HTTP)
+		}
+		targets[i].DataCentre, s.existing[i].DataCentre = name, name
+	}
 }

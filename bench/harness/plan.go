@@ -18,6 +18,8 @@ type Plan struct {
 	Lab faults.Config
 	// Running lists existing nodes that already hold the patients.
 	Running []Node
+	// If set, GeneratorCentre is the location of the clients of Running.
+	GeneratorCentre string `json:",omitempty"`
 	// Token is a bearer token for nodes that do not trust gateway headers.
 	Token string
 	// If set, TLS secures the connections to the client ports of Running, and AdminTLS those to their admin ports.

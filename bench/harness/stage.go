@@ -134,6 +134,7 @@ func (s *Stage) connect(ctx context.Context) (targets []bench.Target, err error)
 			return nil, err
 		}
 	}
+	s.locate(ctx, targets)
 	return targets, bench.Check(ctx, targets[0], s.plan.Load.Population())
 }
 

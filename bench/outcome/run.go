@@ -94,6 +94,8 @@ type Settings struct {
 	Replicas int `json:"replicas,omitempty"`
 	// DataCentres lists the locations of nodes and clients.
 	DataCentres []string `json:"data_centres,omitempty"`
+	// If set, GeneratorCentre is the location of the only generator.
+	GeneratorCentre string `json:"generator_centre,omitempty"`
 	// Links holds the simulated network conditions. It is empty for plain loopback.
 	Links []Link `json:"links,omitempty"`
 	// WarmUp and Measure are how long each phase runs before and while it is counted.

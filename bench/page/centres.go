@@ -73,15 +73,15 @@ func centreSumsOf(r outcome.Run) centreSums {
 // addGenerator adds one generator's results. If its clients are in several data centres, its controls belong to none of
 // them.
 func (s centreSums) addGenerator(r outcome.Run) {
-	own := ""
+	own := r.Settings.GeneratorCentre
 	if r.Generator != nil {
 		own = r.Generator.DataCentre
-	} else if len(r.Settings.DataCentres) == 1 {
+	} else if own == "" && len(r.Settings.DataCentres) == 1 {
 		own = r.Settings.DataCentres[0]
 	}
 	for _, p := range r.Phases {
 		for _, o := range p.Operations {
-			s.add(cmp.Or(own, o.DataCentre), o.Kind, o)
+			s.add(routeName(own, o.DataCentre), o.Kind, o)
 		}
 		if p.Control != nil {
 			s.add(own, controlRow, *p.Control)
@@ -90,6 +90,14 @@ func (s centreSums) addGenerator(r outcome.Run) {
 			s.add(own, latenessRow, outcome.Operation{Count: p.Lateness.Count(), Latency: *p.Lateness})
 		}
 	}
+}
+
+// routeName names the row of the requests from a generator's data centre to a node's. Either may be unknown.
+func routeName(from, to string) string {
+	if from == "" || to == "" || from == to {
+		return cmp.Or(from, to)
+	}
+	return to + " from " + from
 }
 
 func (s centreSums) add(centre string, kind outcome.Kind, o outcome.Operation) {

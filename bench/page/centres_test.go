@@ -49,3 +49,21 @@ func TestMergedReportsShowEachDataCentreBeforeTheGenerators(t *testing.T) {
 		}
 	}
 }
+
+func TestOneGeneratorHasARowForEachDataCentreThatItAddressed(t *testing.T) {
+	for generator, want := range map[string][]string{
+		"":    {"dc1", "dc2", "one generator for all data centres"},
+		"dc1": {"dc1", "dc2 from dc1", "generator in dc1"},
+	} {
+		r := outcome.Run{
+			Settings: outcome.Settings{System: "vertebra", DataCentres: []string{"dc1", "dc2"}, GeneratorCentre: generator},
+			Phases: []outcome.Phase{{Operations: []outcome.Operation{
+				{Kind: outcome.KindRead, DataCentre: "dc1", Count: 1}, {Kind: outcome.KindRead, DataCentre: "dc2", Count: 1},
+			}}},
+		}
+		rows := readTable(r)
+		if len(rows) != 3 || rows[1][0] != want[0] || rows[2][0] != want[1] || !strings.Contains(describe(r), want[2]) {
+			t.Errorf("got %q and %q, want %q", rows, describe(r), want)
+		}
+	}
+}

@@ -158,6 +158,11 @@ func describe(r outcome.Run) string {
 	if r.Parts != nil {
 		text += ", " + counted(len(r.Parts), "generator")
 	}
+	if s.GeneratorCentre != "" {
+		text += ", generator in " + s.GeneratorCentre
+	} else if r.Generator == nil && s.Shards == 0 && s.System == "vertebra" && len(s.DataCentres) > 1 {
+		text += ", one generator for all data centres (set --data-centre to say where)"
+	}
 	if s.Rate > 0 {
 		text += fmt.Sprintf(", %.0f/s offered", s.Rate)
 	}

@@ -58,10 +58,6 @@ func (s *runSettings) planGenerator(plan *harness.Plan) (f cli.SettingErrors) {
 		f.Check(wait <= maxStartWait, "start-at", "%s is more than a day from now", text)
 	}
 	plan.Load.Generator, plan.Load.Generators = g.Index, g.Count
-	if g.DataCentre != "" {
-		for i := range plan.Running {
-			plan.Running[i].DataCentre = g.DataCentre
-		}
-	}
+	plan.GeneratorCentre = g.DataCentre
 	return f
 }
