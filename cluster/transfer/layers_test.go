@@ -3,6 +3,7 @@ package transfer
 import (
 	"context"
 	"errors"
+	"math/rand/v2"
 	"net"
 	"strings"
 	"sync/atomic"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"vertebra/lab/labdisk"
+	"vertebra/lab/wan"
 	"vertebra/storage"
 )
 
@@ -21,7 +23,15 @@ func TestLayersAfterAnInterruption(t *testing.T) {
 			from.apply(t, index)
 			must(t, from.store.Flush())
 		}
-		serve := func() *Source { return NewSource(SourceConfig{OpenLayers: from.layers}) }
+		var chunks atomic.Int32
+		var isCut atomic.Bool
+		pauseUntilCut := func(ctx context.Context, _ int) error {
+			if chunks.Add(1) > 1+2*2 && !isCut.Load() { // after the manifest, and two tables with their trailers
+				<-ctx.Done()
+			}
+			return context.Cause(ctx)
+		}
+		serve := func() *Source { return NewSource(SourceConfig{OpenLayers: from.layers, WaitToSend: pauseUntilCut}) }
 		var link net.Conn
 		d := &pipeDialer{source: serve(), peer: "n2", wrap: func(_ int, a, b net.Conn) (net.Conn, net.Conn) {
 			link = a
@@ -36,6 +46,7 @@ func TestLayersAfterAnInterruption(t *testing.T) {
 				return
 			}
 			must(t, link.Close())
+			isCut.Store(true)
 			if restarts {
 				must(t, errors.Join(d.source.Close(), from.store.Close()))
 				from = openReplica(t, from.fs)
@@ -168,4 +179,26 @@ func TestLayersAreSentOnlyOnRequest(t *testing.T) {
 	if m.Layered || d.dialed != 2 {
 		t.Errorf("layers: %v, after %d connections", m.Layered, d.dialed)
 	}
+}
+
+func TestSmallTablesDoNotWaitForRoundTrips(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		const roundTrip = time.Second
+		from, to := newReplica(t, 0), newReplica(t, 0)
+		for index := uint64(10); index <= 30; index += 10 {
+			from.apply(t, index)
+			must(t, from.store.Flush())
+		}
+		oneWay := func() *wan.Link { return wan.NewLink(wan.Conditions{Delay: roundTrip / 2}, rand.Float64) }
+		d := &pipeDialer{source: newSource(t, from, nil), peer: "n2", wrap: func(_ int, a, b net.Conn) (net.Conn, net.Conn) {
+			return wan.Conn(a, oneWay(), oneWay()), b
+		}}
+		began := time.Now()
+		_, m, err := Pull(t.Context(), d.dial, to.store, quickLayers(), nil)
+		must(t, err)
+		if took := time.Since(began); len(m.Parts) < 12 || took > 3*roundTrip {
+			t.Errorf("%d parts took %v", len(m.Parts), took)
+		}
+		d.all.Wait()
+	})
 }

@@ -40,8 +40,13 @@ const (
 	maxPartBytes = 96 << 20
 	// maxTableBytes limits a part of layers, which is never held in memory. No compaction writes a table of this size.
 	maxTableBytes = 4 << 30
-	// maxWanted is the maximum number of part requests that a source queues. Older releases have the same limit.
+	// maxWanted is the maximum number of requests for a snapshot's parts that a source queues. Older releases have the
+	// same limit.
 	maxWanted = 8
+	// maxWantedTables is the same for layers. A receiver requests that many while they have at most smallTablesBytes
+	// together, because a few small tables would leave the link idle for most of each round trip.
+	maxWantedTables  = 64
+	smallTablesBytes = 16 << 20
 	// inTransit is the number of parts that a receiver requests besides those being built: one is being sent and one
 	// stored.
 	inTransit = 2

@@ -17,7 +17,7 @@ import (
 type receiveSession struct {
 	*pullState
 	line *frameConn
-	// window is the maximum number of parts that are requested but not yet stored.
+	// window is the number of parts that are requested but not yet stored, unless they are small tables.
 	window         int
 	parts, checked chan receivedPart
 	// arriving receives how much has arrived of a large part.
@@ -67,7 +67,7 @@ func (p *pullState) connect(ctx context.Context) error {
 	p.report(p.state)
 	cores := workers(p.request.Cores)
 	r.window = cores + inTransit
-	r.parts = make(chan receivedPart, r.window)
+	r.parts = make(chan receivedPart, maxWantedTables)
 	all.start(end, r.readParts)
 	for range cores {
 		all.Go(func() { r.checkParts(ctx) })
@@ -147,7 +147,7 @@ func (r *receiveSession) fetch(ctx, caller context.Context) error {
 		if caller.Err() != nil {
 			return context.Cause(caller)
 		}
-		for ; asked < min(added+r.window, len(missing)); asked++ {
+		for ; asked < len(missing) && r.fitsWindow(missing[added:asked+1]); asked++ {
 			if err := r.line.write(kindWant, binary.AppendUvarint(nil, uint64(missing[asked]))); err != nil {
 				r.awaitEnd(ctx) // the source's error explains more than the failed write
 				return errors.Join(context.Cause(ctx), err)
@@ -174,6 +174,18 @@ func (r *receiveSession) fetch(ctx, caller context.Context) error {
 		r.awaitEnd(ctx)
 	}
 	return nil
+}
+
+// fitsWindow reports whether the given parts may be outstanding together.
+func (r *receiveSession) fitsWindow(parts []int) bool {
+	if len(parts) <= r.window {
+		return true
+	}
+	var bytes uint64
+	for _, n := range parts {
+		bytes += r.manifest.Parts[n].Bytes
+	}
+	return r.manifest.Layered && len(parts) <= maxWantedTables && bytes <= smallTablesBytes
 }
 
 // awaitEnd waits a while for the source to end the connection.
@@ -224,7 +236,7 @@ func (r *receiveSession) add(checked receivedPart) error {
 	return nil
 }
 
-// readParts reads parts until the connection ends. The channel holds a full window, so an overflow is a protocol violation.
+// readParts reads parts until the connection ends. The channel holds any window, so an overflow is a protocol violation.
 func (r *receiveSession) readParts() error {
 	for {
 		k, body, err := r.line.read()

@@ -83,7 +83,7 @@ func (s *serveSession) readRequests() error {
 		select {
 		case s.wanted <- int(number):
 		default:
-			return fmt.Errorf("%w: more than %d parts asked for", ErrProtocol, maxWanted)
+			return fmt.Errorf("%w: more than %d parts asked for", ErrProtocol, cap(s.wanted))
 		}
 	}
 }

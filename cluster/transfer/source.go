@@ -139,7 +139,11 @@ func (s *Source) Serve(ctx context.Context, peer string, head []byte, conn net.C
 	}
 	log = log.With("index", h.index, "layers", r.layers)
 	log.Info("sending a snapshot")
-	session := &serveSession{source: s, line: l, held: h, wanted: make(chan int, maxWanted), made: make(chan madePart)}
+	queued := maxWanted
+	if r.layers {
+		queued = maxWantedTables
+	}
+	session := &serveSession{source: s, line: l, held: h, wanted: make(chan int, queued), made: make(chan madePart)}
 	err = session.run(ctx)
 	how := broken
 	switch {
