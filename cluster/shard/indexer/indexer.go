@@ -62,6 +62,8 @@ func (p progress) remaining(now time.Time, at, end uint64) int64 {
 const (
 	// followEvery is how long changes accumulate between passes of the loop.
 	followEvery = 500 * time.Millisecond
+	// rebuildPoll replaces followEvery while a replica's rebuild cannot begin yet, because searches wait for it.
+	rebuildPoll = 50 * time.Millisecond
 	// indexBatchSize is the approximate number of queue items in a batch.
 	indexBatchSize = 256
 	// maxSearchBatches is the maximum number of batches that a search processes.
@@ -241,11 +243,16 @@ func (x *Indexer) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		if _, err := x.drain(ctx, true); err != nil && ctx.Err() == nil {
+		whole, err := x.drain(ctx, true)
+		if err != nil && ctx.Err() == nil {
 			x.config.Log.Error("cannot update the search index; will retry", "error", err)
 			x.Wake()
 		}
-		pacing.SleepOn(ctx, x.config.Clock, followEvery)
+		pause := followEvery
+		if err == nil && !whole {
+			pause = rebuildPoll
+		}
+		pacing.SleepOn(ctx, x.config.Clock, pause)
 	}
 }
 
