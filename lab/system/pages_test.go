@@ -345,7 +345,7 @@ func TestPagesOfASandbox(t *testing.T) {
 		v.open("change?verb=split&shard=1").sees(200, "the new shard 3", "vertebra cluster split 1 --wait")
 		split := append(v.decision(""), "sure", "1")
 		for range 2 { // a repeat has the first result
-			v.open("change?verb=split&shard=1", split...).sees(200, "has accepted your change: Split shard 1")
+			v.open("change?verb=split&shard=1", split...).sees(200, "has accepted your change", ": Split shard 1.")
 		}
 		accepted := v.url.String()
 		v.open("change?verb=split&shard=1", split[2:]...).sees(409) // another attempt with the same dry run
