@@ -29,7 +29,7 @@ var (
 func BenchmarkIndexRebuild(b *testing.B) {
 	dir := cmp.Or(*rebuildData, filepath.Join(b.TempDir(), "data"))
 	if _, err := os.Stat(dir); err != nil {
-		importPatients(b, dir)
+		restoreGenerated(b, dir)
 	}
 	// The program tunes its heap in the same way.
 	machine.AdviseHugePages()
@@ -61,8 +61,8 @@ func BenchmarkIndexRebuild(b *testing.B) {
 	b.ReportMetric(float64(used.Microseconds())/documents, "cpu-µs/document")
 }
 
-// importPatients makes the data directory of a node that holds generated patients.
-func importPatients(b *testing.B, dir string) {
+// restoreGenerated makes the data directory of a node that holds generated patients.
+func restoreGenerated(b *testing.B, dir string) {
 	work := b.TempDir()
 	patients, archive := filepath.Join(work, "patients.ndjson"), filepath.Join(work, "archive")
 	for _, args := range [][]string{
