@@ -97,7 +97,7 @@ func TestOperatorInABrowser(t *testing.T) {
 		}
 	}
 	run("certs", "dev", "--out", certs, "--nodes", "n1,n2", "--operators")
-	run("generate", "--patients", "15000", "--out", patients)
+	run("generate", "--patients", "25000", "--out", patients)
 	operator := &http.Client{Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{
 		RootCAs: pool(t, filepath.Join(certs, "clients-ca.pem")), Certificates: []tls.Certificate{keyPair(t, certs, "operator")},
 	}}}
@@ -113,7 +113,7 @@ func TestOperatorInABrowser(t *testing.T) {
 			return resp.StatusCode == http.StatusOK
 		})
 	}
-	serveProcess(t, binary, first, "--certs", certs, "--copy-rate", "1", "--bootstrap-expect", "1")
+	serveProcess(t, binary, first, "--certs", certs, "--copy-rate", "1", "--bootstrap-expect", "1", "--shards", "8")
 	awaitPage("/readyz")
 	run("load", patients, "--application", "loader", "--grpc", first.grpc, "--certs", certs)
 	serveProcess(t, binary, second, "--certs", certs, "--copy-rate", "1", "--join", first.gossip)
