@@ -36,16 +36,3 @@ func TestTimerMutationMustClearOrPostponeTimer(t *testing.T) {
 		}
 	}
 }
-
-// A rule that sets its timer to the time that it was given must not be rejected, whatever the clock shows.
-func TestARuleCanRunAgainAtOnce(t *testing.T) {
-	fired := timer{due: 100, key: timerKey("a", "")}
-	for clock, want := range map[int64]int64{50: 101, 100: 101, 101: 101, 200: 200} {
-		now := fired.after(time.UnixMicro(clock))
-		again := record.Write{Key: fired.key, Body: []byte("x"), Postings: []record.Posting{record.Due(now)}}
-		_, err := guardTimerMutation(record.Mutation{Writes: []record.Write{again}}, fired, 7)
-		if err != nil || now.UnixMicro() != want {
-			t.Errorf("at %d, the rule ran at %d: %v", clock, now.UnixMicro(), err)
-		}
-	}
-}

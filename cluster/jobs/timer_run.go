@@ -24,15 +24,6 @@ func (t timer) posting() record.Posting {
 	return record.Posting{Field: record.FieldDue, Value: record.DueValue(t.due)}
 }
 
-// after returns the time at which the timer's rule runs: now, but always after the due time. A rule that asks to run
-// again at once then postpones its timer, even if the clock has not moved since the timer was due, or was set back.
-func (t timer) after(now time.Time) time.Time {
-	if now.UnixMicro() > t.due {
-		return now
-	}
-	return time.UnixMicro(t.due + 1).In(now.Location())
-}
-
 // timerRun runs a shard's timers for one term of leadership. It is owned by the loop's goroutine, which only finds timers
 // and never waits for one. They run in other goroutines, which report through done.
 //
@@ -264,7 +255,19 @@ func (t *timerRun) collect(ctx context.Context) {
 // errTimerObsolete means that the record is no longer due at that time, or that another node now leads the shard.
 var errTimerObsolete = errors.New("cluster: the timer is over")
 
+// commitTimer runs a timer's rule as a transaction. A rule that asks to run again at once sets its timer to now, which
+// postpones nothing within the microsecond in which the timer was due. It is then repeated in the next one.
 func (j *jobs) commitTimer(ctx context.Context, of timer, rule TimerFunc) error {
+	onTheDot := j.Replica.Clock.Now().UnixMicro() == of.due
+	err := j.tryTimer(ctx, of, rule)
+	if onTheDot && errors.Is(err, errStillDue) {
+		pacing.SleepOn(ctx, j.Replica.Clock.Base, time.Microsecond)
+		return j.tryTimer(ctx, of, rule)
+	}
+	return err
+}
+
+func (j *jobs) tryTimer(ctx context.Context, of timer, rule TimerFunc) error {
 	ctx, cancel := context.WithTimeout(ctx, timerTimeout)
 	defer cancel()
 	fired := false
@@ -274,7 +277,7 @@ func (j *jobs) commitTimer(ctx context.Context, of timer, rule TimerFunc) error 
 		if err != nil {
 			return record.Mutation{}, err
 		}
-		m, err := rule(v, of.key, of.after(j.Replica.Clock.Now()))
+		m, err := rule(v, of.key, j.Replica.Clock.Now())
 		if err != nil {
 			return record.Mutation{}, err
 		}

@@ -221,15 +221,14 @@ func TestTaskResultIsStoredOnce(t *testing.T) {
 				}}}, nil
 			})
 		}
-		Until(t, "all done three times", func() bool {
-			mu.Lock()
-			defer mu.Unlock()
-			total := 0
-			for _, times := range done {
-				total += times
+		time.Sleep(time.Minute) // simulated
+		mu.Lock()
+		defer mu.Unlock()
+		for i := range 100 {
+			if times := done[fmt.Sprint(i)]; times != 3 {
+				t.Errorf("task %d ran %d times, want 3", i, times)
 			}
-			return len(done) == 100 && total == 300
-		})
+		}
 	})
 }
 
