@@ -122,6 +122,10 @@ func TestFaults(t *testing.T) {
 		t.Errorf("a write on slow disks: %d after %v", token.StatusCode, time.Since(began))
 	}
 	all(`"kind":"heal"`)
+	// A node can be started again even if its disk was too slow for a shutdown.
+	must(0, `{"node":"n3","kind":"slow-disk","delay":"PT10S"}`)
+	must(0, `{"node":"n3","kind":"stop"}`)
+	must(0, `{"node":"n3","kind":"start"}`)
 	for body, want := range map[string]int{
 		`{"node":"n4","kind":"stop"}`: 400, `{"node":"n1","kind":"start"}`: 400, `{"node":"n1","kind":"slow-disk"}`: 400, `{"node":"n1","kind":"burn"}`: 400,
 	} {

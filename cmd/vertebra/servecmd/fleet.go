@@ -298,6 +298,10 @@ func (f *fleet) stop(ctx context.Context, n *fleetNode, itself bool) error {
 	if cancel == nil {
 		return fmt.Errorf("%w: %s is stopped already", sandbox.ErrFault, n.settings.NodeID)
 	}
+	// A node that gives up on a slow shutdown keeps its directory locked, which only the end of a process would release.
+	if err := n.disk.Set(labdisk.Faults{}); err != nil {
+		return err
+	}
 	cancel()
 	if itself {
 		return nil
