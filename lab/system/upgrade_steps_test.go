@@ -59,7 +59,8 @@ func TestUpgradeSteps(t *testing.T) {
 	u.awaitClients()
 }
 
-// upgradeCommands returns the blocks of commands that the changelog's newest section prints before an upgrade.
+// upgradeCommands returns the blocks of commands that the changelog's newest section prints before an upgrade. They
+// are fenced with tildes, because the checks for removed names pair the changelog's backquotes.
 func upgradeCommands(t *testing.T) (blocks []string) {
 	changelog := string(resultOf(os.ReadFile("../../CHANGELOG.md")).must(t))
 	_, steps, found := strings.Cut(changelog, "\n### Before you upgrade\n")
@@ -67,7 +68,7 @@ func upgradeCommands(t *testing.T) (blocks []string) {
 		t.Fatal("the changelog has no steps")
 	}
 	steps, _, _ = strings.Cut(steps, "\n##")
-	for _, match := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(steps, -1) {
+	for _, match := range regexp.MustCompile("(?s)~~~sh\n(.*?)~~~").FindAllStringSubmatch(steps, -1) {
 		blocks = append(blocks, match[1])
 	}
 	return blocks
