@@ -144,6 +144,9 @@ func holdsReplicas(p placement.Placement, n placement.Node) bool {
 func (o *Operator) MoveReplica(
 	ctx context.Context, shard placement.ShardID, from, to string,
 ) (move placement.Move, err error) {
+	if err := o.records.AwaitControl(ctx); err != nil { // the previous command may just have added the target
+		return move, err
+	}
 	remove, add, err := o.directory.Load().moveEndpoints(from, to)
 	if err != nil {
 		return move, err

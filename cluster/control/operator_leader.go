@@ -99,6 +99,9 @@ func (o *Operator) transferTarget(e *ClusterState, of placement.ShardID, to stri
 // TransferLeader transfers a shard's leadership to a voter and pins it there for leaderPinDuration. It cancels
 // any hand-over that the planner has begun.
 func (o *Operator) TransferLeader(ctx context.Context, of placement.ShardID, to string) error {
+	if err := o.records.AwaitControl(ctx); err != nil { // the previous command may just have changed the target
+		return err
+	}
 	server, err := o.transferTarget(o.directory.Load(), of, to)
 	if err != nil {
 		return err

@@ -35,6 +35,9 @@ func newSizing(
 // SetReplicas sets the number of voters for every shard, including the control group. The planner then adds or removes
 // voters one at a time. Reducing the number to one, which tolerates no failure, requires force.
 func (s *Sizing) SetReplicas(ctx context.Context, voters int, force bool) error {
+	if err := s.records.AwaitControl(ctx); err != nil { // the previous command may just have added a node
+		return err
+	}
 	return s.setSettings(ctx, func(now *placement.Settings) error {
 		eligible := 0
 		for _, of := range s.directory.Load().Nodes {
@@ -112,6 +115,9 @@ func (s *Sizing) withSplit(
 // MergeShards starts a merge of two adjacent shards. Their leaders complete it independently of this call and this
 // node.
 func (s *Sizing) MergeShards(ctx context.Context, a, b placement.ShardID) (merge placement.Merge, err error) {
+	if err := s.records.AwaitControl(ctx); err != nil { // one of the shards may be new
+		return merge, err
+	}
 	if _, merge, err = s.withMerge(s.directory.Load().Placement, a, b); err != nil {
 		return merge, err
 	}
