@@ -71,6 +71,9 @@ func writeFlags(w *record.Write, replaced *head) byte {
 	if w.KeepHistory {
 		flags |= flagKeepHistory
 	}
+	if w.Inherited || w.Reindexes != 0 && replaced.flags&flagInherited != 0 {
+		flags |= flagInherited
+	}
 	if w.Version == 0 {
 		flags |= flagDeleted
 	} else if w.Compressed {

@@ -17,6 +17,7 @@ const (
 	flagPostingsOnly             // the document has only postings and is not in the search index
 	flagSameDocument             // the document is inherited from the previous version
 	flagCompressed               // the body is compressed; see decompress
+	flagInherited                // the version was first written in an earlier era; see record.Record.Inherited
 )
 
 // versionHeader precedes a record's attributes and body in a stored value.

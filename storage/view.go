@@ -193,7 +193,7 @@ func (v *View) newRecord(key record.Key, index uint64, h versionHeader, attribut
 		return record.Record{}, fmt.Errorf("%w: compressed body", err)
 	}
 	return record.Record{
-		Key: key, Version: h.version, Index: index, Time: h.time,
+		Key: key, Version: h.version, Index: index, Inherited: h.flags&flagInherited != 0, Time: h.time,
 		Attributes: b[:n:n], Body: b[n:],
 	}, nil
 }

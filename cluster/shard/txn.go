@@ -280,6 +280,7 @@ func (d *Txn) Evaluate(view *View) (mutation record.Mutation, res TxnResult, rul
 		}
 	}
 	if ruleErr == nil {
+		view.markInherited(&mutation)
 		ruleErr = view.shareDocuments(&mutation)
 	}
 	d.spread = view.spreads(d.Subject, &mutation)

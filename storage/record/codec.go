@@ -176,6 +176,9 @@ func (w *Write) append(b []byte) []byte {
 	if w.Compressed {
 		flags |= flagCompressed
 	}
+	if w.Inherited {
+		flags |= flagInherited
+	}
 	b = append(b, flags)
 	if w.SameDocument != 0 {
 		b = binary.AppendUvarint(b, w.SameDocument)
@@ -200,6 +203,7 @@ const (
 	flagSameDocument
 	flagReindexes
 	flagCompressed
+	flagInherited
 	flagsKnown = 1<<iota - 1
 )
 
@@ -376,6 +380,7 @@ func (r *reader) write() Write {
 		r.Fail()
 	}
 	w.KeepHistory, w.Compressed = flags&flagKeepHistory != 0, flags&flagCompressed != 0
+	w.Inherited = flags&flagInherited != 0
 	if flags&flagSameDocument != 0 {
 		if w.SameDocument = r.Uvarint(); w.SameDocument == 0 {
 			r.Fail()

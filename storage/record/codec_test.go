@@ -45,6 +45,7 @@ func drawMutation(t *rapid.T) Mutation {
 			return Write{
 				Key: drawKey(t), Version: rapid.Uint64().Draw(t, "version"), KeepHistory: rapid.Bool().Draw(t, "keep"), SameDocument: rapid.Uint64().Draw(t, "same"),
 				Reindexes:  rapid.Uint64().Draw(t, "reindexes"),
+				Inherited:  rapid.Bool().Draw(t, "inherited"),
 				Attributes: drawBytes(t, "attributes"), Body: drawBytes(t, "body"), Document: drawBytes(t, "document"),
 				Postings: drawList(t, "postings", func() Posting {
 					return Posting{Field: rapid.Uint16().Draw(t, "field"), Value: drawBytes(t, "value"), Covers: rapid.Bool().Draw(t, "covers")}

@@ -371,6 +371,9 @@ type Record struct {
 	Version uint64
 	// Index is the log index of the entry that wrote this version.
 	Index uint64
+	// Inherited means that the version is from an era before that of Index, and has only been rewritten since. It is set
+	// only for local reads.
+	Inherited bool
 	// Time is the cluster time of the write, in Unix microseconds.
 	Time int64
 	// SameDocument is the value to use as Write.SameDocument when replacing this version without changing its search

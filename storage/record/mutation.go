@@ -81,6 +81,9 @@ type Write struct {
 	// Postings or in compressed form, but keeps its timestamp. Version, Attributes and Body must be those of the current
 	// version. The mutation is rejected if the current version has a different log index.
 	Reindexes uint64
+	// Inherited means that the version which Reindexes names is from an earlier era; see [Record.Inherited]. The shard
+	// sets it, and it requires cluster version 44.
+	Inherited bool
 	// Document is the encoded search document. It is empty if the record is not searchable.
 	Document []byte
 	// Postings are the record's secondary index entries. They are computed before the mutation is proposed, so that

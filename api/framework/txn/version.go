@@ -30,7 +30,7 @@ func (tx *Tx) NextVersion(key record.Key, version uint64) uint64 {
 	}
 	rec, _, err := tx.snapshot.Get(key)
 	tx.fail(err)
-	if rec.Index>>record.EraBits >= era {
+	if rec.Index>>record.EraBits >= era && !rec.Inherited {
 		return version + 1
 	}
 	return tx.jump(version)

@@ -69,3 +69,21 @@ func TestASecondRestoreOfABackupJumpsFurther(t *testing.T) {
 		t.Errorf("the versions are %d and %d", first, second)
 	}
 }
+
+func TestAVersionJumpsAlthoughABackfillHasRewrittenItsRecord(t *testing.T) {
+	const era = record.FirstEraAfterLoss
+	shard := recordtest.New()
+	shard.Records[key("a")] = record.Record{
+		Key: key("a"), Version: 3, Index: era<<record.EraBits + 5, Inherited: true, Body: []byte("1"),
+	}
+	m, err := txn.Run(inEra{shard, era}, subject, func(tx *txn.Tx) error {
+		counters.Put(tx, key("a"), 2)
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := m.Writes[0].Version; got < 1_000_000 {
+		t.Errorf("version %d follows 3", got)
+	}
+}
