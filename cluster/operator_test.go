@@ -96,34 +96,23 @@ func TestLaggingNodeCannotRemoveReplicaHolder(t *testing.T) {
 
 // A command is judged by the results of all earlier ones, although its node has not heard of the last yet.
 func TestACommandSeesThePreviousOne(t *testing.T) {
-	for name, command := range map[string]func(*testing.T, *cluster.Node) error{
-		"move": func(t *testing.T, n *cluster.Node) error {
-			_, err := n.MoveReplica(t.Context(), 1, "", "n4")
-			return err
-		},
-		"replicas": func(t *testing.T, n *cluster.Node) error { return n.SetReplicas(t.Context(), 5, false) },
-	} {
-		RunSimulated(t, name, func(t *testing.T) {
-			links := map[string]*Link{}
-			cuttable := WithCuttableLinks(links)
-			nodes := StartCluster(t, 3, OneShard, cuttable)
-			Settle(t, nodes[0])
-			lagging := nodes[slices.IndexFunc(nodes, func(n *cluster.Node) bool {
-				return !n.Table().ShardByID(0).Local().Group().IsLeader()
-			})]
-			var added []*cluster.Node
-			for _, id := range []string{"n4", "n5"} {
-				added = append(added, StartJoining(t, nodes[0], NetworkConfig(t, t.TempDir(), id, OneShard)))
-			}
-			NoError(t, lagging.Table().AwaitControl(t.Context()))
+	Simulate(t, func(t *testing.T) {
+		links := map[string]*Link{}
+		nodes := StartCluster(t, 3, OneShard, WithCuttableLinks(links))
+		Settle(t, nodes[0])
+		lagging := nodes[slices.IndexFunc(nodes, func(n *cluster.Node) bool {
+			return !n.Table().ShardByID(0).Local().Group().IsLeader()
+		})]
+		added := StartJoining(t, nodes[0], NetworkConfig(t, t.TempDir(), "n4", OneShard))
+		NoError(t, lagging.Table().AwaitControl(t.Context()))
 
-			link := links[lagging.Identity().Node]
-			link.SetCut(true)
-			for _, n := range added {
-				RetryUntilLeader(t, func() error { return n.AddNode(t.Context(), n.Identity().Node) })
-			}
-			time.AfterFunc(time.Millisecond, func() { link.SetCut(false) })
-			RetryUntilLeader(t, func() error { return command(t, lagging) })
+		link := links[lagging.Identity().Node]
+		link.SetCut(true)
+		RetryUntilLeader(t, func() error { return added.AddNode(t.Context(), "n4") })
+		time.AfterFunc(time.Millisecond, func() { link.SetCut(false) })
+		RetryUntilLeader(t, func() error {
+			_, err := lagging.MoveReplica(t.Context(), 1, "", "n4")
+			return err
 		})
-	}
+	})
 }

@@ -35,9 +35,6 @@ func newSizing(
 // SetReplicas sets the number of voters for every shard, including the control group. The planner then adds or removes
 // voters one at a time. Reducing the number to one, which tolerates no failure, requires force.
 func (s *Sizing) SetReplicas(ctx context.Context, voters int, force bool) error {
-	if err := s.records.AwaitControl(ctx); err != nil { // the previous command may just have added a node
-		return err
-	}
 	return s.setSettings(ctx, func(now *placement.Settings) error {
 		eligible := 0
 		for _, of := range s.directory.Load().Nodes {

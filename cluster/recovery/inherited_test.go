@@ -24,9 +24,10 @@ func TestARewrittenVersionRemembersThatItPrecedesALoss(t *testing.T) {
 		last, _ := LoseTwo(t, 1)
 		NoError(t, recovery.Recover(t.Context(), last.Config().Dir, nil))
 		config := last.Config()
-		config.Network = nil
-		n := StartNode(t, config)
-		AwaitReady(t, n)
+		config.Network = NetworkConfig(t, t.TempDir(), "n1", CompactOften).Network
+		holder := StartNode(t, config)
+		AwaitReady(t, holder)
+		n := StartJoining(t, holder, NetworkConfig(t, t.TempDir(), "n2")) // it has no replica, and reads remotely
 		const subject = record.Subject("s0")
 		for _, step := range []struct {
 			name      string

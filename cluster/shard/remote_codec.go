@@ -2,6 +2,7 @@ package shard
 
 import (
 	"encoding/binary"
+	"slices"
 	"time"
 
 	"vertebra/storage/record"
@@ -219,6 +220,9 @@ const (
 	bundleComplete byte = 1 << iota
 	bundleOutcome
 	bundlePartial
+	// bundleInherited means that each record ends in a byte for Record.Inherited. No record has that mark before every
+	// node can read it.
+	bundleInherited
 )
 
 func appendBundle(b []byte, found bundle) []byte {
@@ -231,6 +235,9 @@ func appendBundle(b []byte, found bundle) []byte {
 	}
 	if len(found.Partial) > 0 {
 		flags |= bundlePartial
+	}
+	if slices.ContainsFunc(found.Records, func(r record.Record) bool { return r.Inherited }) {
+		flags |= bundleInherited
 	}
 	b = append(b, flags)
 	if len(found.Partial) > 0 {
@@ -248,6 +255,12 @@ func appendBundle(b []byte, found bundle) []byte {
 		b = binary.AppendUvarint(b, r.Index)
 		b = binary.AppendVarint(b, r.Time)
 		b = record.AppendBytes(record.AppendBytes(b, r.Attributes), r.Body)
+		switch {
+		case r.Inherited:
+			b = append(b, 1)
+		case flags&bundleInherited != 0:
+			b = append(b, 0)
+		}
 	}
 	return b
 }
@@ -271,6 +284,7 @@ func decodeBundle(b []byte, subject record.Subject) (found bundle, err error) {
 	for n := c.Uvarint(); n > 0 && !c.Bad; n-- {
 		r := record.Record{Key: c.key(subject), Version: c.Uvarint(), Index: c.Uvarint(), Time: c.Varint()}
 		r.Attributes, r.Body = c.Bytes(), c.Bytes()
+		r.Inherited = flags&bundleInherited != 0 && c.Byte() != 0
 		found.Records = append(found.Records, r)
 	}
 	return found, c.end()

@@ -371,8 +371,7 @@ type Record struct {
 	Version uint64
 	// Index is the log index of the entry that wrote this version.
 	Index uint64
-	// Inherited means that the version is from an era before that of Index, and has only been rewritten since. It is set
-	// only for local reads.
+	// Inherited means that the version is from an era before that of Index, and has only been rewritten since.
 	Inherited bool
 	// Time is the cluster time of the write, in Unix microseconds.
 	Time int64
