@@ -58,9 +58,15 @@ func decode(data []byte, describe func(*coder)) error {
 	if len(data) == 0 || data[0] != codecFormat {
 		return txn.ErrCorrupt
 	}
-	c := &coder{data: data[1:], texts: make([]string, 0, 32)}
-	for range c.uvarint(uint64(len(data))) {
-		c.texts = append(c.texts, c.cutText())
+	c := &coder{data: data[1:]}
+	c.texts = make([]string, c.uvarint(uint64(len(data))))
+	// The strings share one allocation. The record's other fields leave about enough room to unpack the UUIDs.
+	var all strings.Builder
+	all.Grow(len(data) + len(data)/2)
+	for i := range c.texts {
+		start := all.Len()
+		c.cutText(&all)
+		c.texts[i] = all.String()[start:]
 	}
 	describe(c)
 	if len(c.data) > 0 {
@@ -95,22 +101,36 @@ const (
 	forms
 )
 
-func (c *coder) cutText() string {
+// cutText decodes the next string of the table, and appends it to out.
+func (c *coder) cutText(out *strings.Builder) {
 	head := c.uvarint(MaxText * forms)
 	n, form := int(head/forms), head%forms
 	if n > len(c.data) || form != formPlain && n != 16 {
 		c.fail()
-		return ""
+		return
 	}
 	raw := c.data[:n]
 	c.data = c.data[n:]
 	switch form {
 	case formLower:
-		return uuid.UUID(raw).String()
+		unpackUUID(out, raw, "0123456789abcdef")
 	case formUpper:
-		return strings.ToUpper(uuid.UUID(raw).String())
+		unpackUUID(out, raw, "0123456789ABCDEF")
+	default:
+		out.Write(raw)
 	}
-	return string(raw)
+}
+
+// unpackUUID appends the text of a UUID to out, with the given hexadecimal digits.
+func unpackUUID(out *strings.Builder, raw []byte, digits string) {
+	text := make([]byte, 0, 36)
+	for i, b := range raw {
+		if i == 4 || i == 6 || i == 8 || i == 10 {
+			text = append(text, '-')
+		}
+		text = append(text, digits[b>>4], digits[b&0xf])
+	}
+	out.Write(text)
 }
 
 func packUUID(text string) ([]byte, int) {

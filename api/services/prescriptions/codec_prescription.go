@@ -1,6 +1,9 @@
 package prescriptions
 
-import "math"
+import (
+	"bytes"
+	"math"
+)
 
 // maxLog limits the log to MaxChanges entries from messages, plus a few from timers for each issue.
 const maxLog = MaxChanges + 8*MaxIssues
@@ -10,6 +13,24 @@ const maxCount = math.MaxInt32
 
 // code describes the stored form of a prescription.
 func (p *Prescription) code(c *coder) {
+	p.codeState(c)
+	list(c, &p.Changes, maxLog, c.change)
+	c.timestamp(&p.Deleted)
+}
+
+// codeForSupplies decodes what [Supplies] needs. That includes the log only if the prescription is deleted. Otherwise the
+// record ends in a zero byte, which no other timestamp does.
+func (p *Prescription) codeForSupplies(c *coder) {
+	if !bytes.HasSuffix(c.data, []byte{0}) {
+		p.code(c)
+		return
+	}
+	p.codeState(c)
+	c.data = nil
+}
+
+// codeState describes the fields that precede the log.
+func (p *Prescription) codeState(c *coder) {
 	text(c, &p.ID)
 	text(c, &p.LongID)
 	small(c, &p.Course)
@@ -31,8 +52,6 @@ func (p *Prescription) code(c *coder) {
 	one := 1 // the number of the first issue, which earlier releases read
 	c.count(&one, maxCount)
 	c.count(&p.Current, MaxIssues)
-	list(c, &p.Changes, maxLog, c.change)
-	c.timestamp(&p.Deleted)
 }
 
 func (c *coder) actor(a *Actor) {

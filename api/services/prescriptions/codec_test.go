@@ -2,6 +2,8 @@ package prescriptions
 
 import (
 	"bytes"
+	"reflect"
+	"strings"
 	"testing"
 
 	"vertebra/api/framework/txn"
@@ -16,6 +18,18 @@ func FuzzRecord(f *testing.F) {
 		must2(f)(s.service().Notify(background, s.notice(o, r, Active, ItemDispensed, ItemPartial), none))
 		must2(f)(s.service().Cancel(background, s.cancels(o, 1, doctor), none))
 		f.Add(s.Records[o.ID.key(patient)].Body)
+
+		retired, err := parse(s.Records[o.ID.key(patient)])
+		if err != nil {
+			f.Fatal(err)
+		}
+		retired.Deleted = s.now
+		retired.Changes = append(retired.Changes, Change{Event: EventDelete, Reason: reasonRetired})
+		body, err := encode(retired.code)
+		if err != nil {
+			f.Fatal(err)
+		}
+		f.Add(body)
 	}
 	f.Add([]byte{})
 	f.Add([]byte{codecFormat, 0xff})
@@ -25,6 +39,10 @@ func FuzzRecord(f *testing.F) {
 			return
 		}
 		audit(p)
+		brief, err := parseWith(record.Record{Body: body}, (*Prescription).codeForSupplies)
+		if err != nil || brief.isRetired() != p.isRetired() || !reflect.DeepEqual(brief.Issues, p.Issues) {
+			t.Fatalf("read otherwise for its supplies: %v", err)
+		}
 		again, err := encode(p.code)
 		if err != nil {
 			t.Fatalf("read and not written: %v", err)
@@ -63,8 +81,10 @@ func TestStoredUUIDsNeverChange(t *testing.T) {
 		"\x32" + raw: "F94FA3D5-C58C-44A5-BFEB-8EF18B6D8952",
 	} {
 		c := coder{data: []byte(stored)}
-		if got := c.cutText(); got != want {
-			t.Errorf("got %s, want %s", got, want)
+		var got strings.Builder
+		c.cutText(&got)
+		if got.String() != want {
+			t.Errorf("got %s, want %s", &got, want)
 		}
 	}
 }

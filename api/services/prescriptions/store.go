@@ -37,9 +37,12 @@ func load(r record.Reader, key record.Key) (*Prescription, bool, error) {
 	return p, p != nil, err
 }
 
-func parse(rec record.Record) (*Prescription, error) {
+func parse(rec record.Record) (*Prescription, error) { return parseWith(rec, (*Prescription).code) }
+
+// parseWith is like parse, but decodes the body with describe.
+func parseWith(rec record.Record, describe func(*Prescription, *coder)) (*Prescription, error) {
 	p := &Prescription{Person: rec.Key.Subject, version: rec.Version}
-	if err := decode(rec.Body, p.code); err != nil {
+	if err := decode(rec.Body, func(c *coder) { describe(p, c) }); err != nil {
 		return nil, err
 	}
 	if len(p.Issues) == 0 || p.Current >= len(p.Issues) {

@@ -74,7 +74,7 @@ func (p *Prescription) packsOf(items []NotifiedItem) [][]Pack {
 // Supplies returns everything that was dispensed for a prescription, even a deleted one. It ignores notifications that
 // were withdrawn or replaced, and prescriptions that were copied to a new identity.
 func Supplies(rec record.Record) (all []Supply) {
-	p, err := parse(rec)
+	p, err := parseWith(rec, (*Prescription).codeForSupplies)
 	if err != nil {
 		return nil // vertebra check reports it
 	}

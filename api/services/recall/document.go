@@ -43,6 +43,8 @@ func profile() *index.Profile {
 
 // documentOf returns the search document of a record's doses. It skips a dose that has neither a lot nor a code.
 func documentOf(all []service.Administration) (d index.Document) {
+	const usualDoseBytes = 64
+	d = slices.Grow(d, usualDoseBytes*len(all))
 	for _, g := range all {
 		before := len(d)
 		for _, lot := range lotsOf(g) {
@@ -125,6 +127,10 @@ func codesOf(g service.Administration) (codes []string) {
 
 // spanOf returns the first and the last British day on which a dose may have been given. An unknown bound is empty.
 func spanOf(g service.Administration) (first, last string) {
+	if when, ok := calendar.Parse(g.When); ok && when.First() == when.Last() { // the usual case, which a rebuild repeats often
+		day := when.First().String()
+		return day, day
+	}
 	if start, ok := calendar.Parse(cmp.Or(g.When, g.Period.Start)); ok {
 		first = start.First().String()
 	}
@@ -140,6 +146,9 @@ func spanOf(g service.Administration) (first, last string) {
 // daysBetween returns the days from first to last inclusive. It returns nil if a bound is open or there are more than
 // limit days.
 func daysBetween(first, last string, limit int) (days []string) {
+	if first != "" && first == last {
+		return []string{first}
+	}
 	from, hasFirst := calendar.ParseDay(first)
 	to, hasLast := calendar.ParseDay(last)
 	if !hasFirst || !hasLast || to >= from.AddDays(limit) {

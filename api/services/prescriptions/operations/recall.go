@@ -1,6 +1,7 @@
 package operations
 
 import (
+	"slices"
 	"time"
 
 	"vertebra/api/fhir/calendar"
@@ -13,7 +14,9 @@ import (
 
 // Administrations returns the dispensed items of a prescription, each with the dispensed and the ordered product.
 func Administrations(rec record.Record) (all []service.Administration) {
-	for _, s := range prescriptions.Supplies(rec) {
+	supplies := prescriptions.Supplies(rec)
+	all = slices.Grow(all, len(supplies))
+	for _, s := range supplies {
 		all = append(all, service.Administration{
 			Codes: []string{s.Code, s.Ordered}, Lot: s.Lot, When: britishDateTime(s.At), Organisation: s.Pharmacy,
 		})
