@@ -57,8 +57,10 @@ func (c *converter) document(id string, p *Profile, d Document) *bleveDocument {
 	return &bleveDocument{id: id, terms: c.chunk.String()[start:], converter: c}
 }
 
-func (c *converter) encode(term string) {
-	c.encoded = append(binary.BigEndian.AppendUint16(c.encoded, uint16(len(term))), term...)
+func (c *converter) encode(profile uint8, f Field, kind byte, value string) {
+	start := len(c.encoded) + 2
+	c.encoded = appendTerm(append(c.encoded, 0, 0), profile, f, kind, value)
+	binary.BigEndian.PutUint16(c.encoded[start-2:], uint16(len(c.encoded)-start))
 }
 
 // bleveDocument implements bleve's Document with precomputed terms, bypassing the mapping and analysis that would be

@@ -140,8 +140,9 @@ func (e *Engine) indexBatch(work *workTimer) error {
 	return nil
 }
 
-// RebuildBatch returns the largest number of a rebuild's documents that the engine indexes at once.
-func (e *Engine) RebuildBatch() int { return 2 * e.options.BatchDocuments * e.options.Builders }
+// RebuildBatch returns the largest number of a rebuild's documents that the engine indexes at once. With the default
+// sizes, one merge then gives a segment its final size; smaller segments would be merged twice.
+func (e *Engine) RebuildBatch() int { return 4 * e.options.BatchDocuments * e.options.Builders }
 
 // divide returns the IDs of a batch in parts. The first part must be indexed last, together with the positions. The
 // others hold the documents of a rebuild, if there are enough for several segments.
@@ -206,7 +207,7 @@ func (e *Engine) gather() (b batch, err error) {
 			if u.Rebuilds {
 				taken++
 			} else {
-				taken += e.options.Builders
+				taken += 2 * e.options.Builders
 			}
 		}
 		b.steps = append(b.steps, s)

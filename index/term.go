@@ -35,12 +35,19 @@ const (
 )
 
 func term(profile uint8, f Field, kind byte, value string) string {
-	value = value[:min(len(value), maxTermBytes)]
-	return string([]byte{profile, byte(f), kind}) + value
+	return string(appendTerm(make([]byte, 0, 64), profile, f, kind, value))
 }
 
+func appendTerm(b []byte, profile uint8, f Field, kind byte, value string) []byte {
+	b = append(b, profile, byte(f), kind)
+	return append(b, value[:min(len(value), maxTermBytes)]...)
+}
+
+// termFunc receives the parts of a term, so that indexing need not allocate each one.
+type termFunc func(profile uint8, f Field, kind byte, value string)
+
 // termsOfValue calls add with every term of a field's value. Terms may repeat.
-func (p *Profile) termsOfValue(f Field, value string, add func(string)) {
+func (p *Profile) termsOfValue(f Field, value string, add termFunc) {
 	for _, t := range p.Terms {
 		if t.Field == f {
 			t.of(p.Number, value, add)
@@ -51,8 +58,9 @@ func (p *Profile) termsOfValue(f Field, value string, add func(string)) {
 // distinctTerms returns the set of a document's terms.
 func (p *Profile) distinctTerms(d Document) map[string]bool {
 	terms := map[string]bool{}
+	add := func(profile uint8, f Field, kind byte, value string) { terms[term(profile, f, kind, value)] = true }
 	for f, value := range d.All() {
-		p.termsOfValue(f, value, func(term string) { terms[term] = true })
+		p.termsOfValue(f, value, add)
 	}
 	return terms
 }
@@ -75,29 +83,29 @@ func (p *Profile) SameTerms(a, b Document) bool {
 }
 
 // of calls add with each term for value.
-func (t TermSpec) of(profile uint8, value string, add func(string)) {
+func (t TermSpec) of(profile uint8, value string, add termFunc) {
 	switch t.Kind {
 	case TermExact:
-		add(term(profile, t.field(), kindExact, Part{PrefixLen: t.PrefixLen}.cut(value)))
+		add(profile, t.field(), kindExact, Part{PrefixLen: t.PrefixLen}.cut(value))
 	case TermPrefix:
 		for n := 1; n <= maxStart; n++ {
 			start := firstCharacters(value, n)
-			add(term(profile, t.field(), kindStart, start))
+			add(profile, t.field(), kindStart, start)
 			if len(start) == len(value) {
 				return
 			}
 		}
 	case TermDate:
 		if !isDate(value) {
-			add(term(profile, t.field(), kindIrregular, ""))
+			add(profile, t.field(), kindIrregular, "")
 			return
 		}
-		add(term(profile, t.field(), kindYear, value[:4]))
-		add(term(profile, t.field(), kindMonth, value[:6]))
-		add(term(profile, t.field(), kindDay, value))
+		add(profile, t.field(), kindYear, value[:4])
+		add(profile, t.field(), kindMonth, value[:6])
+		add(profile, t.field(), kindDay, value)
 	case TermWords:
 		for word := range wordsOf(value) {
-			add(term(profile, t.field(), kindWord, word))
+			add(profile, t.field(), kindWord, word)
 		}
 	}
 }

@@ -24,7 +24,9 @@ func TestDateTermsCoverTheirRange(t *testing.T) {
 			t.Fatalf("%d terms", len(terms))
 		}
 		has := false
-		TermSpec{Field: birth, Kind: TermDate}.of(1, value, func(term string) { has = has || slices.Contains(terms, term) })
+		TermSpec{Field: birth, Kind: TermDate}.of(1, value, func(profile uint8, f Field, kind byte, value string) {
+			has = has || slices.Contains(terms, term(profile, f, kind, value))
+		})
 		if !has {
 			t.Fatalf("%s in %s to %s: none of %q", value, bounds[0], bounds[1], terms)
 		}
