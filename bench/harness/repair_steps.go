@@ -1,6 +1,7 @@
 package harness
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -36,15 +37,15 @@ func (r *repairRun) add(step RepairStep) {
 }
 
 // measureUsual measures the clients while all nodes are up. The first call also chooses their rate.
-func (r *repairRun) measureUsual(ctx context.Context) (err error) {
-	if r.rate == 0 {
-		r.rate, err = r.stage.Calibrate(ctx, r.Share, min(r.Plan.Measure, longestCalibration))
-		if err != nil {
-			return err
-		}
-		if err := r.rest(ctx); err != nil {
-			return err
-		}
+func (r *repairRun) measureUsual(ctx context.Context) error {
+	// The closed loop also fills the caches, which an upgrade has emptied, so every program runs it.
+	rate, err := r.stage.Calibrate(ctx, r.Share, min(r.Plan.Measure, longestCalibration))
+	if err != nil {
+		return err
+	}
+	r.rate = cmp.Or(r.rate, rate)
+	if err := r.rest(ctx); err != nil {
+		return err
 	}
 	began, before := time.Now(), r.sourcesCPU()
 	clients, err := r.stage.RunPhase(ctx, stepUsual, r.rate)
