@@ -20,7 +20,10 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version: '1.26'
+          go-version: '1.27'
+      - uses: actions/setup-node@v6
+        with:
+          node-version: '26'
       # The runner's user is not root, so the last lines list the checks that were skipped.
       - run: .ci/run
       - run: .ci/run soak

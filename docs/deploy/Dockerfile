@@ -3,7 +3,7 @@
 #
 #   docker build -f docs/deploy/Dockerfile -t vertebra .
 
-FROM golang:1.26 AS build
+FROM golang:1.27 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download

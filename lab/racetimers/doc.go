@@ -2,7 +2,7 @@
 //
 //	go test -race -overlay "$(go run ./lab/racetimers "$(mktemp -d)")" ./consensus/...
 //
-// Go 1.26 runs all timers of a bubble in one context of the race detector, which only one thread may use at a time.
+// Go 1.27 runs all timers of a bubble in one context of the race detector, which only one thread may use at a time.
 // But a timer that is already due is run by the goroutine that sets or reads it, on any thread. When two do so at once,
 // the detector's state is corrupted, and the test ends with SIGSEGV or "ThreadSanitizer: CHECK failed".
 //

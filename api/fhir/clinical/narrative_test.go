@@ -56,11 +56,11 @@ func FuzzBlocks(f *testing.F) {
 func TestStruckOutTextIsLeftOut(t *testing.T) {
 	const head = "<tr><th>Date</th><th>Description</th></tr>"
 	for div, want := range map[string]string{
-		`<p><del>Aspirin</del> Latex</p>`:                                             `["Latex"] true`,
-		`<p><S>a<b>b</b>c</S>Latex<strike>d</strike></p>`:                             `["Latex"] true`,
-		`<p>1<s>0</s>5 mg<s><sup>2</sup></s></p>`:                                     `["1 5 mg"] true`,
-		`<p style="text-decoration: Line-Through">Nuts</p><p>Latex</p>`:               `["Latex"] true`,
-		`<ul class="a strikethrough"><li>Nuts</li><li>Eggs</li></ul>Latex`:            `["Latex"] true`,
+		`<p><del>Aspirin</del> Latex</p>`:                                  `["Latex"] true`,
+		`<p><S>a<b>b</b>c</S>Latex<strike>d</strike></p>`:                  `["Latex"] true`,
+		`<p>1<s>0</s>5 mg<s><sup>2</sup></s></p>`:                          `["1 5 mg"] true`,
+		`<p style="text-decoration: Line-Through">Nuts</p><p>Latex</p>`:    `["Latex"] true`,
+		`<ul class="a strikethrough"><li>Nuts</li><li>Eggs</li></ul>Latex`: `["Latex"] true`,
 		`<p><del/>Latex</p>`:                                                          `["Latex"] false`,
 		`<p><del>Nuts</p><p>Latex</p>`:                                                `["Latex"] true`,
 		`<p><del>Nuts<br/>Eggs</del></p><p>Latex</p>`:                                 `["Latex"] true`,
