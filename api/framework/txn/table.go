@@ -2,6 +2,8 @@ package txn
 
 import (
 	"encoding/json"
+	"encoding/json/jsontext"
+	jsonv2 "encoding/json/v2"
 	"errors"
 	"fmt"
 
@@ -82,6 +84,18 @@ func (t Table[T]) BlindPut(tx *Tx, key record.Key, version uint64, value T, post
 	}
 	w.Postings = append(w.Postings, postings...)
 	tx.fail(err)
+}
+
+// verbatim has the options of json.Marshal, except that it escapes only what JSON requires.
+var verbatim = jsonv2.JoinOptions(json.DefaultOptionsV1(), jsontext.EscapeForHTML(false), jsontext.EscapeForJS(false))
+
+// MarshalVerbatim is like json.Marshal, but a compact json.RawMessage keeps its exact bytes.
+func MarshalVerbatim(value any) ([]byte, error) { return jsonv2.Marshal(value, verbatim) }
+
+// EncodeVerbatim sets the body of a write with [MarshalVerbatim].
+func EncodeVerbatim[T any](value T, w *record.Write) (err error) {
+	w.Body, err = MarshalVerbatim(value)
+	return err
 }
 
 // DecodeJSON decodes the body of a record. It does not wrap the decoder's error, which may quote personal data.

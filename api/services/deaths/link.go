@@ -64,7 +64,7 @@ const (
 	ineligible = "unfit"
 )
 
-var links = txn.Table[link]{ID: record.DeathRegistrationIDs, Encode: encode[link]}
+var links = txn.Table[link]{ID: record.DeathRegistrationIDs, Encode: txn.EncodeVerbatim[link]}
 
 func linkKey(n fhir.Number) record.Key { return people.DeathLinkKey(n) }
 

@@ -1,7 +1,6 @@
 package deaths
 
 import (
-	"bytes"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -92,16 +91,6 @@ func registrationKey(number string) record.Key {
 	return registrations.Key(record.Subject("death/"+number), "")
 }
 
-// encode encodes JSON without HTML escaping, so that a subject keeps its exact bytes.
-func encode[T any](value T, w *record.Write) error {
-	var b bytes.Buffer
-	e := json.NewEncoder(&b)
-	e.SetEscapeHTML(false)
-	err := e.Encode(value)
-	w.Body = b.Bytes()
-	return err
-}
-
 var registrations = txn.Table[registration]{
 	ID: record.DeathRegistrations,
 	Encode: func(g registration, w *record.Write) error {
@@ -109,7 +98,7 @@ var registrations = txn.Table[registration]{
 		for _, p := range profile().Postings(w.Document) {
 			w.Postings = append(w.Postings, record.Posting(p))
 		}
-		return encode(g, w)
+		return txn.EncodeVerbatim(g, w) // a repeated event is compared with the stored subject
 	},
 }
 

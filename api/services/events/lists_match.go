@@ -1,7 +1,6 @@
 package events
 
 import (
-	"bytes"
 	"encoding/json"
 	"slices"
 	"time"
@@ -9,6 +8,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/framework/fact"
 	"vertebra/api/framework/people"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -161,9 +161,6 @@ func (t tour) relay(e CloudEvent) *fact.Fact {
 			}
 		}
 	}
-	var detail bytes.Buffer
-	encoder := json.NewEncoder(&detail)
-	encoder.SetEscapeHTML(false) // a published signal is delivered as it is
-	_ = encoder.Encode(t)        // the signal is valid JSON
-	return &fact.Fact{Kind: fact.ListedSignal, Subject: record.Subject(t.Stops[0].Number), Detail: detail.Bytes()}
+	detail, _ := txn.MarshalVerbatim(t) // the signal is valid JSON, and is delivered as it is
+	return &fact.Fact{Kind: fact.ListedSignal, Subject: record.Subject(t.Stops[0].Number), Detail: detail}
 }

@@ -1,7 +1,6 @@
 package events
 
 import (
-	"bytes"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
@@ -96,15 +95,8 @@ func meshEndpoint(endpoint string) (mailbox, workflow string) {
 func (s Subscription) endedAt(at int64) bool { return s.End != 0 && at >= s.End }
 
 var subscriptionTable = txn.Table[Subscription]{
-	ID: record.Subscriptions,
-	Encode: func(s Subscription, w *record.Write) error {
-		var b bytes.Buffer
-		e := json.NewEncoder(&b)
-		e.SetEscapeHTML(false) // clients must get "&" back as they sent it
-		err := e.Encode(s)
-		w.Body = b.Bytes()
-		return err
-	},
+	ID:     record.Subscriptions,
+	Encode: txn.EncodeVerbatim[Subscription], // clients must get "&" back as they sent it
 }
 
 // RegistrySubject is the subject of all subscriptions except explicit ones. It is in the control group.
