@@ -48,6 +48,7 @@ func compressPatient(w *record.Write) bool {
 		return false
 	}
 	body := append(make([]byte, 0, 1+s2.MaxEncodedLen(len(w.Body))), patientDictionaryNumber)
+	//lint:ignore SA1019 S2 is the stored format, and its successor MinLZ exports no dictionaries.
 	body = append(body, patientCodec().Encode(body[1:], w.Body)...)
 	if len(body) >= len(w.Body) {
 		return false
