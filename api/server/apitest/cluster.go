@@ -250,7 +250,11 @@ func (c *Cluster) Search(ctx context.Context, q *index.Query, f cluster.Freshnes
 	if q.Tally != nil {
 		found.Matches = totals.Matches("")
 	}
-	slices.SortFunc(found.Matches, func(a, b index.Match) int { return cmp.Compare(a.Subject, b.Subject) })
+	slices.SortFunc(found.Matches, func(a, b index.Match) int {
+		return cmp.Or(cmp.Compare(a.Subject, b.Subject), cmp.Compare(b.Score, a.Score))
+	})
+	// Like a node, it returns only the best match of each subject.
+	found.Matches = slices.CompactFunc(found.Matches, func(a, b index.Match) bool { return a.Subject == b.Subject })
 	found.TooMany = len(found.Matches) > q.Limit
 	found.View = func(ctx context.Context, _ record.Subject) (backend.View, error) {
 		if err := c.before(ctx, "ViewFound"); err != nil {
