@@ -9,7 +9,6 @@ import (
 	"io"
 	"math"
 	"net/http"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -354,24 +353,10 @@ func (b *exportBench) checkPseudonymised(ctx context.Context, j bulkJob) (releas
 		}
 		seen[strings.Clone(pseudonym)] = true
 	})
-	for some := range slices.Chunk(b.optOuts, 1000) {
-		var numbers []string
-		for _, o := range some {
-			numbers = append(numbers, o.number)
-		}
-		r := call.New(http.MethodPost, "/de-id/v1/pseudonymise")
-		r.Header.Set("Content-Type", "application/json")
-		r.Body = fmt.Appendf(nil, `{"domain":%q,"type":"nhs-number","values":["%s"]}`, extractDomain, strings.Join(numbers, `","`))
-		a, failed := b.ask(ctx, r)
-		pseudonyms := gjson.GetBytes(a.Body, "values").Array()
-		if len(pseudonyms) != len(some) {
-			return 0, 0, errors.Join(fmt.Errorf("pseudonyms: status %d: %.300s", a.Status, a.Body), failed)
-		}
-		for i, pseudonym := range pseudonyms {
-			moment.narrow(some[i].change, !seen[pseudonym.Str])
-			if !seen[pseudonym.Str] {
-				optedOut++
-			}
+	for _, o := range b.optOuts {
+		moment.narrow(o.change, !seen[o.pseudonym])
+		if !seen[o.pseudonym] {
+			optedOut++
 		}
 	}
 	b.checkBounds(moment)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+	"github.com/tidwall/gjson"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
@@ -36,7 +37,7 @@ type clientHistory struct {
 type change struct{ sent, acknowledged time.Duration }
 
 type optOut struct {
-	number string
+	pseudonym string
 	change
 }
 
@@ -95,8 +96,16 @@ func (b *exportBench) beginClinic(ctx context.Context, clients *sync.WaitGroup) 
 		if ctx.Err() != nil || len(b.optOuts) >= len(b.plain)/2 {
 			return
 		}
-		o := optOut{b.plain[len(b.optOuts)], change{b.now(), never}}
-		for try, r := 0, care.OptOut(o.number); o.acknowledged == never && ctx.Err() == nil; try++ {
+		number := b.plain[len(b.optOuts)]
+		pseudonym, err := b.pseudonymOf(ctx, number) // the opt-out will withhold it
+		if err != nil {
+			if ctx.Err() == nil {
+				b.addFinding("a patient has no pseudonym: %v", err)
+			}
+			return
+		}
+		o := optOut{pseudonym, change{b.now(), never}}
+		for try, r := 0, care.OptOut(number); o.acknowledged == never && ctx.Err() == nil; try++ {
 			if a, _ := clerk.Send(ctx, b.Nodes[try%len(b.Nodes)].HTTP, r); a.Status == http.StatusCreated {
 				o.acknowledged = b.now()
 			} else if a.OutcomeKnown() {
@@ -175,4 +184,20 @@ func (c *clientHistory) written(from, to time.Duration) (n int) {
 		}
 	}
 	return n
+}
+
+// pseudonymOf returns a patient's pseudonym in the domain of the exports.
+func (b *exportBench) pseudonymOf(ctx context.Context, number string) (string, error) {
+	r := call.New(http.MethodPost, "/de-id/v1/pseudonymise")
+	r.Header.Set("Content-Type", "application/json")
+	r.Body = fmt.Appendf(nil, `{"domain":%q,"type":"nhs-number","values":[%q]}`, extractDomain, number)
+	a, err := b.ask(ctx, r)
+	if err != nil {
+		return "", err
+	}
+	pseudonym := gjson.GetBytes(a.Body, "values.0").Str
+	if pseudonym == "" {
+		return "", fmt.Errorf("status %d: %.300s", a.Status, a.Body)
+	}
+	return pseudonym, nil
 }
