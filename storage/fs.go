@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"math/rand/v2"
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -9,9 +8,6 @@ import (
 
 // FS is pebble's file system interface. The alias saves other packages from importing pebble.
 type FS = vfs.FS
-
-// CrashableFS is an in-memory file system that tracks which data has been synced.
-type CrashableFS = vfs.MemFS
 
 // OSFS returns the operating system's file system.
 func OSFS() FS { return zeroFillFS{vfs.Default} }
@@ -50,15 +46,3 @@ func (o markerSyncFS) Unwrap() vfs.FS { return o.FS }
 
 // NewMemFS returns an empty in-memory file system.
 func NewMemFS() FS { return vfs.NewMem() }
-
-// NewCrashableMemFS returns an empty in-memory file system for use with [CrashClone]. It is slower than NewMemFS.
-func NewCrashableMemFS() *CrashableFS { return vfs.NewCrashableMem() }
-
-// CrashClone returns a copy of fs as it might be after a power loss. The copy has all synced data and a random share of
-// the unsynced data, chosen by seed. The original is unchanged.
-func CrashClone(fs *CrashableFS, unsyncedPercent int, seed uint64) *CrashableFS {
-	return fs.CrashClone(vfs.CrashCloneCfg{
-		UnsyncedDataPercent: unsyncedPercent,
-		RNG:                 rand.New(rand.NewPCG(seed, seed)),
-	})
-}

@@ -20,25 +20,10 @@ import (
 type watchedDisk struct {
 	*CrashableFS
 	watch atomic.Pointer[func(errorfs.Op) error]
-	// linking keeps clones apart from Link. That takes pebble's read lock twice, so a clone in between would deadlock.
-	linking sync.Mutex
-}
-
-// Link implements vfs.FS.
-func (d *watchedDisk) Link(oldname, newname string) error {
-	d.linking.Lock()
-	defer d.linking.Unlock()
-	return d.CrashableFS.Link(oldname, newname)
-}
-
-func (d *watchedDisk) clone(unsyncedPercent int, seed uint64) *CrashableFS {
-	d.linking.Lock()
-	defer d.linking.Unlock()
-	return CrashClone(d.CrashableFS, unsyncedPercent, seed)
 }
 
 func (d *watchedDisk) wrapped() FS {
-	return onto(d.CrashableFS, errorfs.Wrap(d, errorfs.InjectorFunc(func(op errorfs.Op) error {
+	return onto(d.CrashableFS, errorfs.Wrap(d.CrashableFS, errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if watch := d.watch.Load(); watch != nil && op.Kind.ReadOrWrite() == errorfs.OpIsWrite {
 			return (*watch)(op)
 		}
@@ -57,7 +42,7 @@ func (d *watchedDisk) powerCuts(seed uint64, do, atMarker func()) (left []*Crash
 		mu.Lock()
 		defer mu.Unlock()
 		n := seed + uint64(len(left))
-		left = append(left, d.clone(int(n%3*50), n))
+		left = append(left, CrashClone(d.CrashableFS, int(n%3*50), n))
 		return nil
 	}
 	d.watch.Store(&watch)
@@ -140,7 +125,7 @@ func TestPowerCutAtEachStepOfAnInstallation(t *testing.T) {
 			atMarker = func() { must(t, r.to.shard.SetLocal("late", nil)) }
 		}
 		cuts := r.disk.powerCuts(seed, func() { must(t, r.commit()) }, atMarker)
-		if !r.reopen(t, on(r.disk.clone(0, seed))) {
+		if !r.reopen(t, on(CrashClone(r.disk.CrashableFS, 0, seed))) {
 			t.Fatalf("seed %d: Commit has returned, but is not durable", seed)
 		}
 		r.to.close(t)
