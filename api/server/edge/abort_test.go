@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"strconv"
 	"testing"
 )
 
@@ -15,6 +16,9 @@ func TestClientsNoticeAnAbortedResponse(t *testing.T) {
 	for _, version := range []string{"1.0", "1.1"} {
 		for _, secure := range []bool{false, true} {
 			handler := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+				if version == "1.0" { // without a length, the response would not be streamed
+					w.Header().Set("Content-Length", strconv.Itoa(2*maxHeldBytes))
+				}
 				_, _ = w.Write(make([]byte, maxHeldBytes+1))
 				panic(http.ErrAbortHandler)
 			})

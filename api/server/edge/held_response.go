@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"maps"
-	"net"
 	"net/http"
 	"slices"
 	"strconv"
@@ -22,6 +22,10 @@ const (
 	heldPieceBytes = 32 << 10
 )
 
+// errTooLargeToHold is the error of a write beyond maxHeldBytes, and the text of the response.
+var errTooLargeToHold = errors.New("HTTP/1.0 cannot show whether a response of over 8 MiB and unknown length is complete; " +
+	"use HTTP/1.1, in nginx with proxy_http_version 1.1")
+
 // withLengths gives HTTP/1.0 responses a length. That version has no chunks, so a response without a length ends when its
 // connection does, and half of it looks like the whole. nginx uses it by default, and over TLS even takes a TCP reset for
 // a normal end.
@@ -29,7 +33,7 @@ func (e *Edge) withLengths(next http.Handler) http.Handler {
 	var warnings pacing.LogLimit
 	warn := func() {
 		if warnings.Allow("") {
-			e.log.Warn("a response is too large to protect from truncation over HTTP/1.0; make the proxy use HTTP/1.1")
+			e.log.Warn("rejected a request whose response is too large for HTTP/1.0; make the proxy use HTTP/1.1")
 		}
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -45,7 +49,7 @@ func (e *Edge) withLengths(next http.Handler) http.Handler {
 	})
 }
 
-// heldResponse holds back a response without a length until it is complete, or exceeds maxHeldBytes.
+// heldResponse holds back a response without a length until it is complete. One that exceeds maxHeldBytes fails.
 type heldResponse struct {
 	http.ResponseWriter
 	ctx        context.Context
@@ -54,7 +58,7 @@ type heldResponse struct {
 
 	status int
 	pieces [][]byte
-	// sent is set once the status has been passed on.
+	// sent is set once the status and the length have been passed on.
 	sent bool
 	// err is set once a write or a wait for memory has failed.
 	err error
@@ -90,7 +94,7 @@ func (h *heldResponse) Write(p []byte) (int, error) {
 	case h.sent, h.err != nil:
 	case size > maxHeldBytes:
 		h.onOverflow()
-		h.err = h.send()
+		h.err = errTooLargeToHold
 	case size > largeResponseBytes:
 		h.err = h.memory.await(h.ctx)
 	}
@@ -133,13 +137,10 @@ func (h *heldResponse) extendDeadline() {
 func (h *heldResponse) finish(panicked any) {
 	switch {
 	case h.sent && panicked == nil:
-	case h.sent:
-		if conn, _, err := http.NewResponseController(h).Hijack(); err == nil {
-			reset(conn)
-		}
-		panic(panicked)
-	case panicked != nil && panicked != http.ErrAbortHandler:
-		panic(panicked)
+	case h.sent, panicked != nil && panicked != http.ErrAbortHandler:
+		panic(panicked) // the client notices a body that is shorter than its length
+	case errors.Is(h.err, errTooLargeToHold):
+		h.replace(http.StatusHTTPVersionNotSupported, h.err.Error())
 	case h.err != nil:
 		h.replace(http.StatusServiceUnavailable, "there is no memory to hold the response; retry, or use HTTP/1.1")
 	case panicked != nil:
@@ -158,20 +159,4 @@ func (h *heldResponse) replace(status int, text string) {
 	})
 	h.extendDeadline()
 	http.Error(h.ResponseWriter, text, status)
-}
-
-// reset closes a connection with a TCP reset, below TLS and without its closing alert.
-func reset(conn net.Conn) {
-	defer conn.Close() // the wrappers release their state
-	for {
-		wrapper, ok := conn.(interface{ NetConn() net.Conn })
-		if !ok {
-			break
-		}
-		conn = wrapper.NetConn()
-	}
-	if tcp, ok := conn.(*net.TCPConn); ok {
-		_ = tcp.SetLinger(0) // fails only if the connection is already closed
-	}
-	_ = conn.Close()
 }

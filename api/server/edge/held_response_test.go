@@ -42,27 +42,34 @@ func streamOverHTTP10(e *Edge, body []byte, end func()) *httptest.ResponseRecord
 
 func TestHTTP10ResponseHasALengthOrFails(t *testing.T) {
 	const room = 64 << 20
-	for _, size := range []int{0, 1, 100_000, maxHeldBytes, maxHeldBytes + 1} {
-		var log strings.Builder
-		e, body := holdingEdge(room, &log), bytes.Repeat([]byte("abcdefg"), size/7+1)[:size]
-		held, length := size, strconv.Itoa(size)
-		if size > maxHeldBytes {
-			held, length = 0, ""
-		}
+	for _, size := range []int{0, 1, 100_000, maxHeldBytes} {
+		e, body := holdingEdge(room, io.Discard), bytes.Repeat([]byte("abcdefg"), size/7+1)[:size]
 		resp := streamOverHTTP10(e, body, func() {
-			if counted := room - e.responses.room.left(); counted != held {
+			if counted := room - e.responses.room.left(); counted != size {
 				t.Errorf("%d bytes: %d count against the limit", size, counted)
 			}
 		})
-		if !bytes.Equal(resp.Body.Bytes(), body) || resp.Result().Header.Get("Content-Length") != length {
+		if !bytes.Equal(resp.Body.Bytes(), body) || resp.Result().Header.Get("Content-Length") != strconv.Itoa(size) {
 			t.Errorf("%d bytes: got %d with %v", size, resp.Body.Len(), resp.Result().Header)
 		}
-		if strings.Contains(log.String(), "HTTP/1.1") != (size > maxHeldBytes) {
-			t.Errorf("%d bytes: the log has %q", size, log.String())
-		}
-		resp = streamOverHTTP10(e, body[:held], func() { panic(http.ErrAbortHandler) })
+		resp = streamOverHTTP10(e, body, func() { panic(http.ErrAbortHandler) })
 		if resp.Code != http.StatusBadGateway || resp.Header().Get("Content-Encoding") != "" || e.responses.room.left() != room {
 			t.Errorf("%d bytes, aborted: got %d %v, and %d bytes are free", size, resp.Code, resp.Header(), e.responses.room.left())
+		}
+	}
+}
+
+func TestHTTP10RejectsAResponseThatIsTooLargeToHold(t *testing.T) {
+	const room = 64 << 20
+	for name, end := range map[string]func(){"returns": func() {}, "aborts": func() { panic(http.ErrAbortHandler) }} {
+		var log strings.Builder
+		e := holdingEdge(room, &log)
+		resp := streamOverHTTP10(e, make([]byte, 2*maxHeldBytes), end)
+		if resp.Code != http.StatusHTTPVersionNotSupported || strings.TrimSpace(resp.Body.String()) != errTooLargeToHold.Error() {
+			t.Errorf("the handler %s: got %d with %d bytes", name, resp.Code, resp.Body.Len())
+		}
+		if !strings.Contains(log.String(), "HTTP/1.1") || e.responses.room.left() != room {
+			t.Errorf("the handler %s: %d bytes are free, and the log has %q", name, e.responses.room.left(), log.String())
 		}
 	}
 }
