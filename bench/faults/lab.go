@@ -105,7 +105,7 @@ func newLab(ctx context.Context, c Config, dir string) (_ *Lab, err error) {
 			return nil, errors.Join(err, l.close())
 		}
 	}
-	if err := l.writeCuts(); err != nil {
+	if err := l.SetLinks(c.Links); err != nil {
 		return nil, err
 	}
 	if err := l.StartAll(ctx); err != nil {

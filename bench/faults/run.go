@@ -16,6 +16,8 @@ import (
 
 	"github.com/anishathalye/porcupine"
 	"golang.org/x/sync/errgroup"
+
+	measured "vertebra/bench/outcome"
 )
 
 // Config configures a cluster, its clients and its faults.
@@ -42,6 +44,8 @@ type Config struct {
 	Import func(io.Writer) error `json:"-"`
 	// If set, CopyRate is the nodes' first copy-rate, in MiB a second, which [Lab.SetPacing] can then change.
 	CopyRate int `json:",omitempty"`
+	// If set, Links are the simulated links between the data centres when the nodes start.
+	Links []measured.Link `json:"-"`
 	// Bare disables network and disk fault injection, so that nodes have the same overhead as in production.
 	Bare bool
 	// Duration is how long clients and faults run.

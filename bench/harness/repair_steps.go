@@ -30,15 +30,15 @@ const (
 )
 
 // add appends a step to the results.
-func (r *repairRun) add(step RepairStep) {
+func (r *repairSide) add(step RepairStep) {
 	step.Program = r.program
 	r.results = append(r.results, step)
 	r.Plan.OnProgress(fmt.Sprintf("%s: %.1f s", step.title(), step.Seconds))
 }
 
 // measureUsual measures the clients while all nodes are up. The first call also chooses their rate.
-func (r *repairRun) measureUsual(ctx context.Context) error {
-	// The closed loop also fills the caches, which an upgrade has emptied, so every program runs it.
+func (r *repairSide) measureUsual(ctx context.Context) error {
+	// The closed loop also fills the caches, so every side runs it.
 	rate, err := r.stage.Calibrate(ctx, r.Share, min(r.Plan.Measure, longestCalibration))
 	if err != nil {
 		return err
@@ -54,11 +54,11 @@ func (r *repairRun) measureUsual(ctx context.Context) error {
 	}
 	r.usualCores = (r.sourcesCPU() - before) / time.Since(began).Seconds()
 	r.add(RepairStep{Name: stepUsual, Seconds: clients.Seconds, Clients: &clients})
-	return nil
+	return r.rest(ctx)
 }
 
 // sourcesCPU returns the CPU seconds that the nodes have used, except the one that recovers.
-func (r *repairRun) sourcesCPU() (seconds float64) {
+func (r *repairSide) sourcesCPU() (seconds float64) {
 	for _, n := range r.lab.Nodes[:len(r.lab.Nodes)-1] {
 		seconds += cpuSeconds(n)
 	}
@@ -72,7 +72,7 @@ func cpuSeconds(n *faults.Node) float64 {
 }
 
 // measureAbsence stops the node, copies its files, and lets it return after it has missed the clients' writes.
-func (r *repairRun) measureAbsence(ctx context.Context) error {
+func (r *repairSide) measureAbsence(ctx context.Context) error {
 	if err := r.lab.SetPacing(ctx, r.Pacings[0]); err != nil {
 		return err
 	}
@@ -100,19 +100,20 @@ func (r *repairRun) measureAbsence(ctx context.Context) error {
 	}
 	step.Missed = away.Successes()
 	r.add(step)
-	return r.setMaintenance(ctx, 0)
+	if err := r.setMaintenance(ctx, 0); err != nil {
+		return err
+	}
+	return r.rest(ctx)
 }
 
 // setMaintenance opens or closes the window in which the cluster does not replace an absent node.
-func (r *repairRun) setMaintenance(ctx context.Context, window time.Duration) error {
+func (r *repairSide) setMaintenance(ctx context.Context, window time.Duration) error {
 	return r.lab.Command(ctx, "maintenance", map[string]string{"duration": window.String()})
 }
 
-// measureReplacement restarts the node without its data, as after the loss of its disk.
-func (r *repairRun) measureReplacement(ctx context.Context, pacing faults.Pacing) error {
-	if err := r.rest(ctx); err != nil {
-		return err
-	}
+// measureReplacement restarts the node without its data, as after the loss of its disk. If withIndex is set, it also
+// measures the time until the node serves every search.
+func (r *repairSide) measureReplacement(ctx context.Context, pacing faults.Pacing, withIndex bool) error {
 	if err := r.lab.SetPacing(ctx, pacing); err != nil {
 		return err
 	}
@@ -134,18 +135,20 @@ func (r *repairRun) measureReplacement(ctx context.Context, pacing faults.Pacing
 	}
 	step.Pacing, step.DiskBytes = pacing, meter.DirSize(r.statePath())
 	r.add(step)
-	step, err = r.measureUntil(ctx, stepSearches, began, r.awaitSearches)
-	if err != nil {
-		return err
+	if withIndex {
+		step, err = r.measureUntil(ctx, stepSearches, began, r.awaitSearches)
+		if err != nil {
+			return err
+		}
+		r.add(step)
 	}
-	r.add(step)
-	return nil
+	return r.rest(ctx)
 }
 
-func (r *repairRun) statePath() string { return filepath.Join(r.node.DataPath(), storage.StateDir) }
+func (r *repairSide) statePath() string { return filepath.Join(r.node.DataPath(), storage.StateDir) }
 
 // recoverNode starts the node, and measures the clients until it is ready. It then votes in all of its shards again.
-func (r *repairRun) recoverNode(ctx context.Context, name string, began time.Time) (RepairStep, error) {
+func (r *repairSide) recoverNode(ctx context.Context, name string, began time.Time) (RepairStep, error) {
 	before := r.sourcesCPU()
 	if err := r.node.Start(); err != nil {
 		return RepairStep{}, err
@@ -169,7 +172,7 @@ func (r *repairRun) recoverNode(ctx context.Context, name string, began time.Tim
 }
 
 // measureUntil measures the clients until await returns. The step's seconds count from began, when the node started.
-func (r *repairRun) measureUntil(
+func (r *repairSide) measureUntil(
 	ctx context.Context, name string, began time.Time, await func(context.Context) error,
 ) (RepairStep, error) {
 	step := RepairStep{Name: name}
@@ -192,7 +195,7 @@ func (r *repairRun) measureUntil(
 	return step, nil
 }
 
-func (r *repairRun) awaitReady(ctx context.Context) error {
+func (r *repairSide) awaitReady(ctx context.Context) error {
 	for !r.node.Ready(ctx) {
 		if r.node.ProcessID() == 0 {
 			return fmt.Errorf("harness: %s has exited", r.node.ID)
@@ -206,7 +209,7 @@ func (r *repairRun) awaitReady(ctx context.Context) error {
 
 // awaitSearches waits until the node has no search index left to build. It asks the node itself, because another's status
 // would omit a report that is late.
-func (r *repairRun) awaitSearches(ctx context.Context) error {
+func (r *repairSide) awaitSearches(ctx context.Context) error {
 	isIndex := func(b placement.Backlog) bool { return b.Kind == placement.IndexBacklog }
 	for {
 		var status placement.Status

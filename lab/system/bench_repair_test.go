@@ -11,8 +11,7 @@ import (
 	"vertebra/lab/testenv"
 )
 
-func TestBenchRepairTakesEveryStep(t *testing.T) {
-	t.Parallel()
+func smallRepair(t *testing.T) harness.Repair {
 	mix, err := bench.LookupMix(bench.SpineDay)
 	if err != nil {
 		t.Fatal(err)
@@ -25,7 +24,14 @@ func TestBenchRepairTakesEveryStep(t *testing.T) {
 		Load: bench.LoadSettings{Mix: mix, Protocol: bench.HTTP, Clients: 2, People: 40, Seed: 1, Uniform: true},
 	}
 	pacing := faults.Pacing{CopyRate: 16, BulkShare: 0.5}
-	repair := harness.Repair{Plan: plan, Share: 0.25, Away: 5 * brief, Timeout: testenv.HangTimeout, Pacings: []faults.Pacing{pacing}}
+	return harness.Repair{
+		Plan: plan, Share: 0.25, Away: 5 * brief, Timeout: testenv.HangTimeout, Pacings: []faults.Pacing{pacing}, Turns: 1,
+	}
+}
+
+func TestBenchRepairTakesEveryStep(t *testing.T) {
+	t.Parallel()
+	repair := smallRepair(t)
 	steps, err := repair.Measure(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -47,10 +53,37 @@ func TestBenchRepairTakesEveryStep(t *testing.T) {
 	if caughtUp := steps[3]; caughtUp.Copied || caughtUp.ReceivedBytes == 0 || caughtUp.Missed != steps[2].Clients.Successes() {
 		t.Errorf("the node must catch up from the log: %+v", caughtUp)
 	}
-	if replaced := steps[4]; !replaced.Copied || replaced.DiskBytes == 0 || replaced.Pacing != pacing {
+	if replaced := steps[4]; !replaced.Copied || replaced.DiskBytes == 0 || replaced.Pacing != repair.Pacings[0] {
 		t.Errorf("the node must copy its shard: %+v", replaced)
 	}
 	if steps[5].Seconds <= steps[4].Seconds {
 		t.Errorf("the time until searches are served must count from the node's start: %+v", steps[5])
+	}
+}
+
+func TestBenchRepairAlternatesTwoPrograms(t *testing.T) {
+	testenv.RequireLong(t)
+	t.Parallel()
+	repair := smallRepair(t)
+	repair.Old, repair.Turns = built.Path(t), 2
+	steps, err := repair.Measure(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got []string
+	for _, s := range steps {
+		if s.Name == "it is replaced" || s.Name == "it serves every search" {
+			got = append(got, s.Program+": "+s.Name)
+		}
+		if s.Clients != nil && s.Clients.Rate != steps[0].Clients.Rate {
+			t.Errorf("%s: %s has another rate than the first step", s.Program, s.Name)
+		}
+	}
+	want := []string{
+		"old: it is replaced", "new: it is replaced",
+		"old: it is replaced", "old: it serves every search", "new: it is replaced", "new: it serves every search",
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("got the steps %q, want %q", got, want)
 	}
 }

@@ -37,8 +37,9 @@ The recovering node has no clients, so on Linux it gets only idle CPU time. Each
 its --bulk-share of this machine's cores. Divide the share by their number to leave requests as much
 CPU time as they have on a machine of their own.
 
-With --old-binary, that program is measured first, with the first value of each setting. The cluster
-is then upgraded.
+With --old-binary, that program runs a second cluster, with the first value of each setting. The two
+take turns, because a machine's speed varies. --runs repeats the replacements, and only the last run
+waits for the search index.
 
 The data is in TMPDIR, and needs about 6 kB for each person. For a large population, set
 VERTEBRA_MEMORY to each node's share of the memory.
@@ -47,6 +48,7 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 requests failed.`,
 		numbers: []numberFlag{
 			{"people", 100_000, 1000, cli.MaxPatients, "number of patients, at national density"},
 			{"clients", 128, 1, 240, "number of concurrent clients"},
+			{"runs", 1, 1, 100, "number of replacements with each program and setting"},
 		},
 		flags: func(f *pflag.FlagSet) {
 			f.Float64("capacity-share", 0.25, "share of the measured capacity to offer")
@@ -92,7 +94,9 @@ func runRepair(ctx context.Context, s scenarioSettings, c faultlab.Config) (faul
 	if s.Across {
 		plan.Links = scenarios.ThreeCentres()
 	}
-	repair := harness.Repair{Plan: plan, Old: s.OldBinary, Share: s.Share, Away: s.Away, Timeout: s.Patience, Apart: true}
+	repair := harness.Repair{
+		Plan: plan, Old: s.OldBinary, Share: s.Share, Away: s.Away, Timeout: s.Patience, Turns: s.Runs, Apart: true,
+	}
 	for _, share := range s.BulkShares {
 		for _, rate := range s.CopyRates {
 			repair.Pacings = append(repair.Pacings, faultlab.Pacing{CopyRate: rate, BulkShare: share})
