@@ -62,7 +62,7 @@ type Config struct {
 	// Queries maps an index.Query.Name to the function that reconstructs a query sent by another node.
 	Queries map[string]index.QueryMaker
 	// CopyBytesPerSecond limits the bytes that the node processes for snapshot transfers, backups, splits, backfills and
-	// scrubbing together. A negative value means no limit. With 0, transfers use what the links and disks can spare, and
+	// scrubbing together. A negative value means no limit. With 0, transfers use what links, disks and cores can spare, and
 	// the rest has 32 MiB.
 	CopyBytesPerSecond int64
 	// Profiles holds the search profile of each searchable table.
@@ -76,6 +76,9 @@ type Config struct {
 	// If set, CoreWait returns a function that reports how long goroutines have waited for a core since its last
 	// call. The node uses that to tell busy cores from a slow disk, and to admit the writes that other nodes forward.
 	CoreWait func() func() time.Duration
+	// If set, CoresAreBusy reports whether the machine has had no cores to spare since its last call. The node then sends
+	// copies more slowly while requests arrive. One goroutine calls it, at most once a second.
+	CoresAreBusy func() bool
 	// Documents holds the functions that rebuild a table's search records when their format has changed since an
 	// earlier release (index.Profile.DocumentVersion). A table without a function keeps its search records.
 	Documents map[record.Table]func(record.Reader, record.Record, time.Time) (index.Document, error)

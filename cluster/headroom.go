@@ -45,7 +45,18 @@ func (h *headroom) measure(now time.Time, rates membership.Load, members []membe
 
 	isReceiverQueued := func(m membership.Member) bool { return m.Liveness == membership.Alive && m.Load.DiskQueued }
 	linkQueued := h.measureLinks(now, members)
-	h.host.Workers.Scheduler.AdaptSendRate(ownDiskQueued || linkQueued || slices.ContainsFunc(members, isReceiverQueued))
+	coresQueued := h.measureCores()
+	queued := ownDiskQueued || linkQueued || coresQueued || slices.ContainsFunc(members, isReceiverQueued)
+	h.host.Workers.Scheduler.AdaptSendRate(queued)
+}
+
+// measureCores reports whether requests have to wait for the machine's cores. The share alone does not prevent that: it
+// omits the kernel's work for a copy, and whatever else runs on the machine.
+func (h *headroom) measureCores() (queued bool) {
+	if h.config.coresAreBusy == nil || !h.host.Workers.Scheduler.Pacing() {
+		return false
+	}
+	return h.config.coresAreBusy()
 }
 
 // measureLinks reports whether the link to any peer has a queue. A copy to one peer may share a link with the others.

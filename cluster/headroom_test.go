@@ -3,6 +3,7 @@ package cluster_test
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -34,13 +35,36 @@ func TestCopiesSlowDownWhileALinkHasAQueue(t *testing.T) {
 			_ = scheduler.WaitToSend(ctx, background.Copy, 8<<20) // fails only when the test ends
 		})
 		Pause(t, 10*time.Second)
-		if rate := scheduler.CopyRate(); rate < 4*background.BaseCopyRate {
+		if rate := scheduler.CopyRate(); rate < 4*background.MinSendRate {
 			t.Errorf("the rate is %d MiB/s on idle links", rate>>20)
 		}
 		degrade(t, nodes[0], nodes[2], simnet.Conditions{Delay: 20 * time.Millisecond})
 		Pause(t, 10*time.Second)
-		if rate := scheduler.CopyRate(); rate != background.BaseCopyRate {
+		if rate := scheduler.CopyRate(); rate != background.MinSendRate {
 			t.Errorf("the rate is %d MiB/s although a link has a queue", rate>>20)
+		}
+	})
+}
+
+func TestCopiesSlowDownWhileRequestsWaitForCores(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
+		var busy, serving atomic.Bool
+		nodes := StartCluster(t, 3, func(c *cluster.Config) { c.CoresAreBusy = busy.Load })
+		Settle(t, nodes[0])
+		scheduler := nodes[0].Scheduler()
+		repeatUntilCleanup(t, func(ctx context.Context) {
+			if serving.Load() {
+				scheduler.NoteRequest()
+			}
+			_ = scheduler.WaitToSend(ctx, background.Copy, 1<<20) // fails only when the test ends
+		})
+		for _, step := range []struct{ busy, serving, slow bool }{{true, false, false}, {false, true, false}, {true, true, true}} {
+			busy.Store(step.busy)
+			serving.Store(step.serving)
+			Pause(t, 12*time.Second)
+			if rate := scheduler.CopyRate(); (rate == background.MinSendRate) != step.slow {
+				t.Errorf("%+v: the rate is %d MiB/s", step, rate>>20)
+			}
 		}
 	})
 }
@@ -91,11 +115,11 @@ func TestCopiesSlowDownWhileTheDiskHasAQueue(t *testing.T) {
 			}
 			return source.Scheduler().CopyRate()
 		}
-		if rate := rateAfterWrites(); rate < 4*background.BaseCopyRate {
+		if rate := rateAfterWrites(); rate < 4*background.MinSendRate {
 			t.Errorf("the rate is %d MiB/s with a fast disk", rate>>20)
 		}
 		c.slowDisks(0, 10*time.Millisecond)
-		if rate := rateAfterWrites(); rate != background.BaseCopyRate {
+		if rate := rateAfterWrites(); rate != background.MinSendRate {
 			t.Errorf("the rate is %d MiB/s although the disk has a queue", rate>>20)
 		}
 	})

@@ -52,7 +52,7 @@ func newNode(config Config) *Node {
 	n.watchdog = newWatchdog(n.table, n.disk, watchdogConfig{
 		nodeID: c.NodeID, cores: c.Cores, coreWait: c.coreWait(), hasCutLink: n.control.Monitor.HasCutLink,
 		checkReady: n.CheckReady, roundTrip: n.control.Connections.RoundTrip,
-		shortestRoundTrip: n.control.Connections.ShortestRoundTrip,
+		shortestRoundTrip: n.control.Connections.ShortestRoundTrip, coresAreBusy: c.CoresAreBusy,
 	})
 	n.slow = slowlog.New(c.NodeID, n.host.RemoteRoundTrip)
 	n.peers = newPeerServer(n.table, n.replicas, newForwardedQueue(n.host, c), peerHandlers{

@@ -49,11 +49,12 @@ type watchdog struct {
 
 // watchdogConfig is what a [watchdog] needs from the rest of the node.
 type watchdogConfig struct {
-	nodeID     string
-	cores      int
-	coreWait   func() time.Duration // may be nil
-	hasCutLink func() bool
-	checkReady func() error
+	nodeID       string
+	cores        int
+	coreWait     func() time.Duration // may be nil
+	coresAreBusy func() bool          // may be nil
+	hasCutLink   func() bool
+	checkReady   func() error
 	// roundTrip returns the smoothed round trip to a server, and shortestRoundTrip the shortest recent one.
 	roundTrip, shortestRoundTrip func(server string) (time.Duration, bool)
 }

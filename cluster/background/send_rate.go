@@ -8,8 +8,11 @@ import (
 )
 
 // BaseCopyRate is the copy rate, in bytes per second, of a node that has none set. It leaves most of a disk and of a
-// gigabit link to clients. Snapshot transfers go beyond it where they can; see [Scheduler.AdaptSendRate].
+// gigabit link to clients. Snapshot transfers have a rate of their own; see [Scheduler.AdaptSendRate].
 const BaseCopyRate = 32 << 20
+
+// MinSendRate is the rate at which snapshot transfers start. They keep it whatever the queues, so that a repair ends.
+const MinSendRate = 16 << 20
 
 const (
 	// The send rate grows by firstGrowth in each period until it has met a queue, and by laterGrowth afterwards. A link
@@ -35,8 +38,8 @@ type sendRate struct {
 }
 
 func newSendRate(now time.Time) *sendRate {
-	r := &sendRate{limiter: pacing.NewByteLimiter(copyBurst, copyDebt), perSecond: BaseCopyRate, began: now}
-	r.limiter.SetRate(BaseCopyRate)
+	r := &sendRate{limiter: pacing.NewByteLimiter(copyBurst, copyDebt), perSecond: MinSendRate, began: now}
+	r.limiter.SetRate(MinSendRate)
 	return r
 }
 
@@ -55,8 +58,8 @@ func (r *sendRate) current() int64 {
 }
 
 // AdaptSendRate adjusts the rate of snapshot transfers, which applies unless a copy rate is set. The caller calls it
-// about once a second, and reports whether a link or a disk has a queue. The rate grows until one has, and never falls
-// below [BaseCopyRate]. The share limits the transfers' CPU time at any rate.
+// about once a second, and reports whether a link, a disk or the cores have a queue. The rate grows until they have, and
+// never falls below [MinSendRate]. The share limits the transfers' CPU time at any rate.
 func (s *Scheduler) AdaptSendRate(queued bool) {
 	r, now := s.sends, time.Now()
 	r.mu.Lock()
@@ -67,15 +70,15 @@ func (s *Scheduler) AdaptSendRate(queued bool) {
 	used := float64(r.sent) / now.Sub(r.began).Seconds()
 	switch {
 	case queued:
-		// A queue at the base rate probably has another cause, and says nothing about the rates above it.
-		r.metQueue = r.metQueue || r.perSecond > BaseCopyRate
+		// A queue at the lowest rate probably has another cause, and says nothing about the rates above it.
+		r.metQueue = r.metQueue || r.perSecond > MinSendRate
 		r.perSecond = min(r.perSecond, used) * queuedCut
 	case r.metQueue:
 		r.perSecond *= laterGrowth
 	default:
 		r.perSecond *= firstGrowth
 	}
-	r.perSecond = max(min(r.perSecond, maxUnused*used), BaseCopyRate)
+	r.perSecond = max(min(r.perSecond, maxUnused*used), MinSendRate)
 	r.metQueue = r.metQueue && r.sent > 0
 	r.sent, r.began = 0, now
 	r.limiter.SetRate(int64(r.perSecond))

@@ -40,7 +40,7 @@ func TestSendRateFindsWhatALinkCanSpare(t *testing.T) {
 	}{
 		{name: "a gigabit", capacity: 115, least: 85, most: 115, queuedSeconds: 12},
 		{name: "five gigabits", capacity: 575, least: 425, most: 575, queuedSeconds: 12},
-		{name: "a narrow link keeps the base rate", capacity: 10, least: 31, most: 33, queuedSeconds: 200},
+		{name: "a narrow link keeps the lowest rate", capacity: 10, least: 15, most: 17, queuedSeconds: 200},
 		{name: "the share still applies", serving: true, capacity: 5000, least: 300, most: 340},
 		{name: "a set rate stays", set: 8 << 20, capacity: 115, least: 7.5, most: 8.5},
 	} {
@@ -70,7 +70,7 @@ func TestOnlyRunningTransfersExceedTheBaseRate(t *testing.T) {
 			t.Errorf("two seconds of the base rate took %v", took)
 		}
 		s.AdaptSendRate(false)
-		if got := s.CopyRate(); got != BaseCopyRate {
+		if got := s.CopyRate(); got != MinSendRate {
 			t.Errorf("the rate is %d after the transfers have ended", got)
 		}
 		if rate, _ := sendOver(t, s, 575, 30); rate < 350 {

@@ -71,7 +71,7 @@ func Start(ctx context.Context, s Settings, with Deps) (_ *Running, err error) {
 		DeclineLeases:      s.DeclineLeases,
 		SpreadLeaders:      s.SpreadLeaders,
 		CopyBytesPerSecond: int64(s.CopyRate) << 20, BulkShare: s.BulkShare, Tracer: tracer, Exchange: quotaExchange(ports.quotas),
-		Cores: s.resources.cores, CoreWait: s.resources.coreWait,
+		Cores: s.resources.cores, CoreWait: s.resources.coreWait, CoresAreBusy: s.resources.coresAreBusy,
 		CacheBytes: s.resources.memory.Cache, MemTableBytes: s.resources.memory.MemTable,
 		Keys: keys, EncryptExisting: s.EncryptExisting, ExtraDirs: []string{AuditDir}, Notices: s.watchLimits(ctx, with.Log),
 	})))

@@ -16,10 +16,11 @@ const mutexSampling = 1000
 
 // resources describes what a node may use of its machine. The zero value selects the defaults of package cluster.
 type resources struct {
-	memory   machine.Budget
-	cores    int
-	coreWait func() func() time.Duration
-	machine  cluster.Machine
+	memory       machine.Budget
+	cores        int
+	coreWait     func() func() time.Duration
+	coresAreBusy func() bool
+	machine      cluster.Machine
 }
 
 // limits returns the limits of the API server that depend on the memory budget.
@@ -38,7 +39,9 @@ func StartSole(ctx context.Context, s Settings, with Deps) (*Running, error) {
 	budget := machine.NewBudget(total)
 	budget.LimitGarbage()
 	budget.LimitPages()
-	s.resources = resources{memory: budget, cores: machine.SetProcessors(s.Cores), coreWait: edge.CoreWait}
+	s.resources = resources{
+		memory: budget, cores: machine.SetProcessors(s.Cores), coreWait: edge.CoreWait, coresAreBusy: machine.CoresAreBusy(),
+	}
 	runtime.SetMutexProfileFraction(mutexSampling)
 	if !s.Sandbox {
 		with.Log.Info("resources", "cores", s.resources.cores, "memory_mib", budget.Total>>20, "cache_mib", budget.Cache>>20,

@@ -154,7 +154,7 @@ func addNodeFlags(flags *pflag.FlagSet, access string) {
 	flags.String("link-url", "", "base URL for links in responses (default the first --public-url, or the listening address)")
 	flags.Duration("election-timeout", 600*time.Millisecond, "how long a shard waits for an unresponsive leader before electing another")
 	flags.Float64("bulk-share", background.DefaultShare, "fraction of the CPU cores for background work while the node is serving requests")
-	flags.Int("copy-rate", 0, "limit in MiB per second for snapshot transfers, backups, splits and backfills together (default 32, and more for transfers while links and disks keep their latency)")
+	flags.Int("copy-rate", 0, "limit in MiB per second for snapshot transfers, backups, splits and backfills together (default 32, but transfers use what links, disks and cores can spare)")
 	flags.String("memory", "", "memory budget, such as 8GiB (default 90% of the cgroup limit or of the machine's memory)")
 	flags.Bool("read-leases", true, "serve linearizable reads locally, at the cost of writes waiting for every lease holder")
 	flags.Bool("decline-leases", false, "hold no read lease on this node: its reads ask the leader, and writes do not wait for it")
