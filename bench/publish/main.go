@@ -15,20 +15,28 @@ const pagePath, readmePath = "docs/benchmarks.md", "README.md"
 func main() {
 	write := flag.Bool("write", false, "update the manual instead of printing the page")
 	flag.Parse()
-	if flag.NArg() != 1 {
-		fmt.Fprintln(os.Stderr, "usage: publish [-write] FOLDER")
+	if flag.NArg() == 0 {
+		fmt.Fprintln(os.Stderr, "usage: publish [-write] FOLDER [SECTION...]")
 		os.Exit(2)
 	}
-	if err := publish(flag.Arg(0), *write); err != nil {
+	sections := flag.Args()[1:]
+	if len(sections) == 0 {
+		sections = allSections()
+	}
+	if err := publish(flag.Arg(0), sections, *write); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
 }
 
-func publish(folder string, write bool) error {
+func publish(folder string, sections []string, write bool) error {
+	page, err := os.ReadFile(pagePath)
+	if err != nil {
+		return err
+	}
 	r := newResults(os.DirFS(folder))
-	tables := r.tables()
-	text, pageErr := fillFile(pagePath, tables)
+	tables := r.tables(string(page), sections)
+	text, pageErr := fill(string(page), tables)
 	readme, readmeErr := fillFile(readmePath, map[string]string{"headline": tables["headline"]})
 	if err := errors.Join(r.err, pageErr, readmeErr); err != nil {
 		return err
@@ -48,7 +56,7 @@ func publish(folder string, write bool) error {
 	if write {
 		return errors.Join(os.WriteFile(pagePath, []byte(text), 0o644), os.WriteFile(readmePath, []byte(readme), 0o644))
 	}
-	_, err := fmt.Print(text)
+	_, err = fmt.Print(text)
 	return err
 }
 
@@ -63,7 +71,7 @@ func fillFile(path string, tables map[string]string) (string, error) {
 var regionPattern = regexp.MustCompile(`(?s)<!-- table ([\w-]+) -->(.*?)<!-- end -->`)
 
 // fill replaces each marked region of a page with the table of that name. Every region needs a table and every table a
-// region, so that no old figure stays on the page.
+// region, so that no figure stays on the page without its build.
 func fill(page string, tables map[string]string) (filled string, err error) {
 	used := map[string]bool{}
 	filled = regionPattern.ReplaceAllStringFunc(page, func(region string) string {

@@ -30,7 +30,7 @@ func TestPageHasEveryTableAndChart(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := newResults(fstest.MapFS{})
-	if _, err := fill(string(page), r.tables()); err != nil {
+	if _, err := fill(string(page), r.tables(string(page), allSections())); err != nil {
 		t.Error(err)
 	}
 	if _, err := fillFile("../../"+readmePath, map[string]string{"headline": ""}); err != nil {
@@ -100,7 +100,7 @@ func TestRows(t *testing.T) {
 		{"costs", "new/run-centres-true-dc1.json", `{"phases":[{"unsent":4}]}`, "| failed requests | 0 | 4 |", ""},
 	} {
 		r := newResults(fstest.MapFS{test.file: {Data: []byte(test.content)}})
-		got := r.tables()[test.table]
+		got := r.tables("", allSections())[test.table]
 		if !strings.Contains(got, test.want) {
 			t.Errorf("the table %s lacks %q:\n%s", test.table, test.want, got)
 		}

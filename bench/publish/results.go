@@ -21,19 +21,6 @@ type results struct {
 
 func newResults(folder fs.FS) *results { return &results{folder: folder, charts: map[string]string{}} }
 
-// tables returns all tables by the names of their regions.
-func (r *results) tables() map[string]string {
-	return map[string]string{
-		"build": r.build(), "headline": r.headline(), "distances": r.distances(), "pauses": r.pauses(),
-		"costs": r.costs(), "peers": r.peers(), "isolation": r.isolation(), "writes": r.writes(),
-		"reference": r.reference(), "reference-reads": r.referenceReads(), "population": r.population(),
-		"faults": r.faults(), "plan": r.plan(), "bare": r.bare(), "five": r.five(), "repair": r.repair(),
-	}
-}
-
-// build names the program that was measured. bench/figures keeps the results of only one program in a folder.
-func (r *results) build() string { return "```text\n" + r.text("version.txt") + "```" }
-
 func (r *results) text(name string) string {
 	content, err := fs.ReadFile(r.folder, name)
 	if err == nil && len(content) == 0 {
