@@ -175,19 +175,10 @@ func (p *planner) reconcile(ctx context.Context) (busy bool, err error) {
 	now := p.directory.Load().Placement
 	led := len(groups)
 	groups = slices.DeleteFunc(groups, p.hasSuspect) // skip them until the next regular round
-	var errs []error
-	for _, move := range now.Moves {
-		at := slices.IndexFunc(groups, func(g placement.Group) bool { return g.Shard == move.Shard })
-		if at < 0 {
-			continue // the shard has no leader, or a member's health is uncertain
-		}
-		if shard, _ := now.Shard(move.Shard); groups[at].Index < shard.Configured {
-			continue // a stale report from a deposed leader
-		}
-		errs = append(errs, p.runStep(ctx, now, move, groups[at], nodes))
-	}
-	errs = append(errs, p.handOver(ctx, now, groups, nodes, reports.health))
-	return len(groups) == led && (changed || len(now.Moves)+len(now.Splits)+len(now.Merges) > 0), errors.Join(errs...)
+	awaitSteps := p.startSteps(ctx, now, groups, nodes)
+	handOverErr := p.handOver(ctx, now, groups, nodes, reports.health)
+	err = errors.Join(awaitSteps(), handOverErr)
+	return len(groups) == led && (changed || len(now.Moves)+len(now.Splits)+len(now.Merges) > 0), err
 }
 
 // recordVacated notes the sources of the operators' pending moves, and returns all that it has noted within vacateFor.
@@ -252,37 +243,6 @@ func (p *planner) storeLiveness(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-// runStep executes a move's next step, unless that step is a wait.
-func (p *planner) runStep(
-	ctx context.Context, now placement.Placement, m placement.Move, g placement.Group, nodes []placement.Node,
-) error {
-	step := m.Next(g, nodes)
-	request := stepRequest{Shard: shard.ShardID(m.Shard), Kind: step.Kind, Server: step.Server.String(), Index: g.Index}
-	switch step.Kind {
-	case placement.AddLearner:
-		at := slices.IndexFunc(nodes, func(of placement.Node) bool { return of.Server() == step.Server })
-		if at < 0 {
-			return nil // Plan will abandon the move
-		}
-		// Raft rejects duplicate addresses, and a wiped node shares its address with its previous incarnation, which
-		// may still be a voter. The transport ignores the suffix.
-		request.Address = nodes[at].Addresses.Peer + "#" + nodes[at].Incarnation
-		if err := p.steps.openAt(ctx, request.Server, OpenRequest{request.Shard, now.Version, m.ID}); err != nil {
-			return err
-		}
-	case placement.HandOver:
-		request.Server = ""
-		if to, ok := now.HandOver(g, nodes); ok && to != step.Server {
-			request.Server = to.String()
-		}
-	case placement.Promote, placement.Demote, placement.Remove:
-	default:
-		return nil // waiting for a replica or a node
-	}
-	p.log.Info("executing a step of a move", "move", m.ID, "shard", m.Shard, "step", string(step.Kind), "server", step.Server.String())
-	return p.steps.stepAt(ctx, g.Leader.String(), request)
 }
 
 // handOver transfers the leadership of each group to its preferred node, and returns the first error. health holds the
