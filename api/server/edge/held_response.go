@@ -23,8 +23,8 @@ const (
 )
 
 // errTooLargeToHold is the error of a write beyond maxHeldBytes, and the text of the response.
-var errTooLargeToHold = errors.New("HTTP/1.0 cannot show whether a response of over 8 MiB and unknown length is complete; " +
-	"use HTTP/1.1, in nginx with proxy_http_version 1.1")
+var errTooLargeToHold = errors.New("HTTP/1.0 cannot show whether a response of over 8 MiB and unknown length " +
+	"is complete; use HTTP/1.1, in nginx with proxy_http_version 1.1")
 
 // withLengths gives HTTP/1.0 responses a length. That version has no chunks, so a response without a length ends when its
 // connection does, and half of it looks like the whole. nginx uses it by default, and over TLS even takes a TCP reset for
@@ -137,8 +137,10 @@ func (h *heldResponse) extendDeadline() {
 func (h *heldResponse) finish(panicked any) {
 	switch {
 	case h.sent && panicked == nil:
-	case h.sent, panicked != nil && panicked != http.ErrAbortHandler:
+	case h.sent:
 		panic(panicked) // the client notices a body that is shorter than its length
+	case panicked != nil && panicked != http.ErrAbortHandler:
+		panic(panicked)
 	case errors.Is(h.err, errTooLargeToHold):
 		h.replace(http.StatusHTTPVersionNotSupported, h.err.Error())
 	case h.err != nil:
