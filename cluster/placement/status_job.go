@@ -55,6 +55,16 @@ type copyTask struct {
 	halted bool
 	// copy is the target's report, if there is one.
 	copy Copy
+	// arrived means that the move is past catching up. Its target then has no copy to report, unless it needs another.
+	arrived bool
+}
+
+// share returns the part of the replica that has arrived.
+func (t copyTask) share() float64 {
+	if t.arrived && t.copy.Phase == "" {
+		return 1
+	}
+	return t.copy.progressShare()
 }
 
 // AddCopyBacklog adds the backlog of all replicas that have yet to be copied, including those whose moves have not
@@ -94,7 +104,9 @@ func (s Status) copyTasks(p Placement, nodes []Node, settings Settings) (tasks [
 	}
 	for _, m := range s.Moves {
 		if !m.Abandoned {
-			add(replicaID{m.Shard, m.Add.Node}, copyTask{started: m.Started, halted: m.Step.Kind == Hold})
+			votes := slices.Contains(p.ReplicasOf(m.Shard), Replica{m.Shard, m.Add, Voter})
+			task := copyTask{started: m.Started, halted: m.Step.Kind == Hold, arrived: votes || m.Step.Kind == Promote}
+			add(replicaID{m.Shard, m.Add.Node}, task)
 		}
 	}
 	for _, c := range s.Copies {
@@ -123,7 +135,7 @@ type job struct {
 // left returns the size of what has yet to arrive.
 func (j job) left() (size float64) {
 	for _, t := range j.tasks {
-		size += (1 - t.copy.progressShare()) * j.size(t.shard)
+		size += (1 - t.share()) * j.size(t.shard)
 	}
 	return size
 }
@@ -168,7 +180,7 @@ func (j job) recentRate() (rate float64) {
 		arrivals = append(arrivals, arrival{j.size(m.shard), m.started, m.ended})
 	}
 	for _, t := range j.tasks {
-		size, share := j.size(t.shard), t.copy.progressShare()
+		size, share := j.size(t.shard), t.share()
 		if !t.started.IsZero() {
 			arrivals = append(arrivals, arrival{share * size, t.started, j.now})
 		} else if t.copy.Phase == CopyReceiving && t.copy.SecondsLeft > 0 {

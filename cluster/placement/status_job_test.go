@@ -125,3 +125,35 @@ func BenchmarkGrowth(b *testing.B) {
 		})
 	}
 }
+
+// A target reports no copy once it has caught up, while its move still promotes it and removes the source.
+func TestProgressNeverFalls(t *testing.T) {
+	w := newWorld(t, newNodes("a", "b", "c"), newShards(4), Settings{})
+	w.nodes = newNodes("a", "b", "c", "a")
+	w.set("n01", func(n *Node) { n.State = Draining })
+	var history MoveHistory
+	percent, laterSteps := 0, 0
+	for !w.round() {
+		w.now = w.now.Add(time.Second)
+		history = history.Observe(w.placement, w.now)
+		s := w.status()
+		for _, m := range s.Moves {
+			if m.Step.Kind == CatchUp {
+				s.AddCopies(Copy{Shard: m.Shard, Node: m.Add.Node, Phase: CopyCatchingUp})
+			} else if m.Step.Kind == Remove {
+				laterSteps++
+			}
+		}
+		s.AddCopyBacklog(w.placement, w.nodes, w.settings, history)
+		if len(s.Backlogs) == 0 {
+			continue
+		}
+		if s.Backlogs[0].Percent < percent {
+			t.Errorf("the progress falls from %d%%: %s", percent, s.Backlogs[0].Summary())
+		}
+		percent = s.Backlogs[0].Percent
+	}
+	if percent < 75 || laterSteps == 0 {
+		t.Errorf("the progress reached %d%%, and %d rounds removed a source", percent, laterSteps)
+	}
+}
