@@ -21,6 +21,8 @@ const (
 	copyBurst = 50 * time.Millisecond
 	// copyDebt bounds how long callers are delayed by bytes that others took without waiting in full.
 	copyDebt = time.Second
+	// scrubShare is the part of a set copy rate that a scrub keeps while snapshot transfers need it.
+	scrubShare = 0.05
 	// copyRatePerCore is the part of the copy rate, in bytes per second, for which a copy gets a core.
 	copyRatePerCore = 32 << 20
 )
@@ -55,7 +57,12 @@ func (s *Scheduler) WaitBytes(ctx context.Context, kind Kind, bytes int, limit t
 	if s == nil || bytes == 0 {
 		return context.Cause(ctx)
 	}
-	return s.pay(ctx, kind, time.Duration(bytes)*byteCost, s.copies.Reserve(time.Now(), bytes), limit)
+	wait := s.copies.Reserve(time.Now(), bytes)
+	// Callers take turns, so a scrub's large pieces would leave a transfer of small tables only a fraction of the rate.
+	if rate := s.copyRate.Load(); kind == Scrub && rate > 0 && s.isSending() {
+		wait = max(wait, time.Duration(float64(bytes)/(scrubShare*float64(rate))*float64(time.Second)))
+	}
+	return s.pay(ctx, kind, time.Duration(bytes)*byteCost, wait, limit)
 }
 
 // WaitToSend is like WaitBytes, for bytes whose preparation a [Worker] has already paid for.
@@ -67,8 +74,13 @@ func (s *Scheduler) WaitToSend(ctx context.Context, kind Kind, bytes int) error 
 	if s.copyRate.Load() == 0 {
 		reserve = s.sends.reserve
 	}
-	return s.pay(ctx, kind, time.Duration(bytes)*sendCost, reserve(time.Now(), bytes), NoLimit)
+	wait := reserve(time.Now(), bytes)
+	s.sendingUntil.Store(int64(time.Since(s.started) + wait + idleAfter))
+	return s.pay(ctx, kind, time.Duration(bytes)*sendCost, wait, NoLimit)
 }
+
+// isSending reports whether a snapshot transfer is in progress.
+func (s *Scheduler) isSending() bool { return int64(time.Since(s.started)) < s.sendingUntil.Load() }
 
 // pay waits until the share has paid for cost and the given wait for a rate has passed, but no longer than limit.
 func (s *Scheduler) pay(ctx context.Context, kind Kind, cost, wait, limit time.Duration) error {

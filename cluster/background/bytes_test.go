@@ -1,6 +1,12 @@
 package background
 
-import "testing"
+import (
+	"context"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+)
 
 func TestCopyCoresFollowTheRate(t *testing.T) {
 	s := New(4)
@@ -10,4 +16,41 @@ func TestCopyCoresFollowTheRate(t *testing.T) {
 			t.Errorf("%d bytes a second get %d cores, want %d", rate, got, want)
 		}
 	}
+}
+
+func TestAScrubLeavesASetRateToTransfers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const rate, table, piece = 1 << 20, 8 << 10, 256 << 10
+		s := New(2)
+		s.SetCopyRate(rate)
+		ctx, stop := context.WithCancel(t.Context())
+		var scrubbing sync.WaitGroup
+		pieces := 0
+		scrubbing.Go(func() {
+			for s.WaitBytes(ctx, Scrub, piece, NoLimit) == nil {
+				pieces++
+			}
+		})
+		began := time.Now()
+		for range 60 * rate / table {
+			if err := s.WaitToSend(ctx, Copy, table); err != nil {
+				t.Fatal(err)
+			}
+		}
+		took := time.Since(began)
+		stop()
+		scrubbing.Wait()
+		if took > 65*time.Second || pieces < 10 {
+			t.Errorf("a minute's transfer took %v, and the scrub read %d pieces", took, pieces)
+		}
+
+		time.Sleep(2 * idleAfter)
+		began = time.Now()
+		if err := s.WaitBytes(t.Context(), Scrub, rate, NoLimit); err != nil {
+			t.Fatal(err)
+		}
+		if took := time.Since(began); took > time.Second {
+			t.Errorf("after the transfer, a second's scrub took %v", took)
+		}
+	})
 }

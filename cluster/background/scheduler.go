@@ -42,6 +42,8 @@ type Scheduler struct {
 	// busyUntil is the time since started at which the node becomes idle, unless another request arrives.
 	busyUntil    atomic.Int64
 	peersServing atomic.Bool
+	// sendingUntil is the time since started at which snapshot transfers count as ended, unless one sends again.
+	sendingUntil atomic.Int64
 
 	mu       sync.Mutex
 	rate     float64   // the share, in cores
