@@ -186,6 +186,7 @@ func (e *Engine) openBleve() error {
 	registration.Lock()
 	if bleve.WriterHook == nil { // set only once, because open engines read them
 		bleve.WriterHook, bleve.ReaderHook = sealFile, openFile
+		scorch.RegisterSegmentPlugin(new(orderedSegments), true)
 	}
 	scorch.RegistryAsyncErrorCallbacks[name] = func(err error, _ string) { e.fail(err) }
 	scorch.RegistryEventCallbacks[name] = guardLoop

@@ -4,14 +4,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/blevesearch/bleve/v2/index/scorch"
 	bleve "github.com/blevesearch/bleve_index_api"
 	segment "github.com/blevesearch/scorch_segment_api/v2"
 	zap "github.com/blevesearch/zapx/v17"
 )
-
-// Bleve's registry of segment formats has no lock, so it must not change once an engine may be open.
-func init() { scorch.RegisterSegmentPlugin(new(orderedSegments), true) }
 
 // orderedSegments builds bleve's usual segments, with the documents numbered in the order of their IDs.
 //
