@@ -58,7 +58,12 @@ func (g *Control) planLoop(ctx context.Context) {
 			g.Fail(ErrRemoved)
 			return
 		}
-		if control := g.Table.ShardByID(0).Local(); control == nil || !control.Established() {
+		control := g.Table.ShardByID(0).Local()
+		if control == nil {
+			continue
+		}
+		if !control.Established() {
+			wait = min(wait, followerWait(g.Directory.Load().Placement))
 			continue
 		}
 		round, cancel := context.WithTimeout(ctx, planTimeout)
@@ -71,6 +76,15 @@ func (g *Control) planLoop(ctx context.Context) {
 			wait = planSoon
 		}
 	}
+}
+
+// followerWait returns how long a follower of the control group waits before it checks again whether it leads. A move of
+// that group may hand the planning over to it, and other moves wait behind that one.
+func followerWait(now placement.Placement) time.Duration {
+	if _, moving := now.MoveOf(0); moving {
+		return planSoon
+	}
+	return planEvery
 }
 
 // moveHistory returns the history of the current job's moves, up to now.

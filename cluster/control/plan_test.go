@@ -2,6 +2,7 @@ package control
 
 import (
 	"testing"
+	"time"
 
 	"vertebra/cluster/placement"
 )
@@ -83,5 +84,23 @@ func TestPlannerGivesNoLeadershipToTheEndOfABrokenLink(t *testing.T) {
 				t.Errorf("transfer requested: got %v, want %v", got, c.want)
 			}
 		})
+	}
+}
+
+// Draining the node that plans hands its work to a follower, and no shard moves until that notices.
+func TestAFollowerWatchesAMoveOfTheControlGroup(t *testing.T) {
+	t.Parallel()
+	for _, test := range []struct {
+		name  string
+		moves []placement.Move
+		want  time.Duration
+	}{
+		{"no move", nil, planEvery},
+		{"a move of a data shard", []placement.Move{{Shard: 1}}, planEvery},
+		{"a move of the control group", []placement.Move{{Shard: 1}, {Shard: 0}}, planSoon},
+	} {
+		if got := followerWait(placement.Placement{Moves: test.moves}); got != test.want {
+			t.Errorf("%s: waits %v, want %v", test.name, got, test.want)
+		}
 	}
 }
