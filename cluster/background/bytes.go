@@ -15,8 +15,8 @@ const NoLimit time.Duration = math.MaxInt64
 const (
 	// byteCost estimates the CPU time to read, encode and send one byte of records: a core handles 20 MB a second.
 	byteCost = 50 * time.Nanosecond
-	// sendCost is the same for encrypting and sending a byte that has been prepared.
-	sendCost = 2 * time.Nanosecond
+	// sendCost is the same for encrypting and sending a byte that has been prepared: a core handles 1 GB a second.
+	sendCost = time.Nanosecond
 	// copyBurst is how much unused time the copy rate makes up for later.
 	copyBurst = 50 * time.Millisecond
 	// copyDebt bounds how long callers are delayed by bytes that others took without waiting in full.

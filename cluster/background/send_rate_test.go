@@ -41,7 +41,7 @@ func TestSendRateFindsWhatALinkCanSpare(t *testing.T) {
 		{name: "a gigabit", capacity: 115, least: 85, most: 115, queuedSeconds: 12},
 		{name: "five gigabits", capacity: 575, least: 425, most: 575, queuedSeconds: 12},
 		{name: "a narrow link keeps the lowest rate", capacity: 10, least: 15, most: 17, queuedSeconds: 200},
-		{name: "the share still applies", serving: true, capacity: 5000, least: 300, most: 340},
+		{name: "the share still applies", serving: true, capacity: 5000, least: 600, most: 680},
 		{name: "a set rate stays", set: 8 << 20, capacity: 115, least: 7.5, most: 8.5},
 	} {
 		synctest.Test(t, func(t *testing.T) {
