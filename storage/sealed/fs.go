@@ -115,15 +115,17 @@ func (fs *FS) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
 
 // readHeader reads the header of below and returns a file that decrypts it.
 func (fs *FS) readHeader(name string, below vfs.File) (vfs.File, error) {
-	var h header
-	n, err := io.ReadFull(below, h[:])
+	h, n, err := peekHeader(below)
 	switch {
-	case err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF):
+	case err != nil:
 		return nil, err
 	case h.hasMagic() && n == headerBytes:
 		data, err := fs.keys.open(&h)
 		if err != nil {
 			return nil, inFile(name, err)
+		}
+		if _, err := io.ReadFull(below, h[:]); err != nil { // Read begins after the header
+			return nil, err
 		}
 		return &file{File: below, data: data, buffers: &fs.buffers}, nil
 	case h == header{} || !fs.adopt && n < headerBytes:
@@ -137,14 +139,22 @@ func (fs *FS) readHeader(name string, below vfs.File) (vfs.File, error) {
 		}
 		return emptyFile{below}, nil
 	case fs.adopt:
-		// The file is not encrypted. Reopen it to reset the read position.
-		again, err := fs.FS.Open(name)
-		if err != nil {
-			return nil, err
-		}
-		return again, below.Close()
+		return below, nil // the file is not encrypted
 	}
 	return nil, inFile(name, fs.notSealed(&h))
+}
+
+// peekHeader reads the first headerBytes of a file without moving its read position. It pads a shorter file with zeros,
+// and returns the number of bytes that it read.
+//
+// Reseal may replace a file at any time, so a header describes only the open file from which it came, and not its name.
+func peekHeader(below vfs.File) (h header, n int, err error) {
+	n, err = below.ReadAt(h[:], 0)
+	if errors.Is(err, io.EOF) {
+		clear(h[n:])
+		err = nil
+	}
+	return h, n, err
 }
 
 // notSealed distinguishes a corrupt magic string (ErrHeader) from an unencrypted file (ErrNotEncrypted).
@@ -211,9 +221,25 @@ func (fs *FS) Stat(name string) (vfs.FileInfo, error) {
 		return info, err
 	}
 	if fs.adopt {
-		if h, err := fs.headerOf(name); err != nil || !h.hasMagic() {
-			return info, err
-		}
+		return fs.statAdopted(name)
+	}
+	return sizedInfo{info, max(0, info.Size()-headerBytes)}, nil
+}
+
+// statAdopted is Stat for a file that may be unencrypted.
+func (fs *FS) statAdopted(name string) (vfs.FileInfo, error) {
+	below, err := fs.FS.Open(name)
+	if err != nil {
+		return nil, err
+	}
+	defer below.Close() // nothing is written through it
+	h, _, err := peekHeader(below)
+	if err != nil {
+		return nil, err
+	}
+	info, err := below.Stat()
+	if err != nil || !h.hasMagic() {
+		return info, err
 	}
 	return sizedInfo{info, max(0, info.Size()-headerBytes)}, nil
 }
@@ -224,11 +250,7 @@ func (fs *FS) headerOf(name string) (h header, err error) {
 	if err != nil {
 		return h, err
 	}
-	n, err := io.ReadFull(below, h[:])
-	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		clear(h[n:])
-		err = nil
-	}
+	h, _, err = peekHeader(below)
 	return h, errors.Join(err, below.Close())
 }
 

@@ -119,6 +119,17 @@ func (fs *FS) replace(name string, was header, draft string) error {
 	if err != nil {
 		return err
 	}
+	original, err := fs.Stat(name)
+	if err != nil {
+		return err
+	}
+	copied, err := fs.Stat(draft)
+	if err != nil {
+		return err
+	}
+	if original.Size() != copied.Size() {
+		return fs.FS.Remove(draft) // a writer began and finished during the copy
+	}
 	_, err = fs.renameDurably(draft, name)
 	return err
 }
