@@ -111,19 +111,23 @@ func TestFaults(t *testing.T) {
 			must(0, `{"node":"`+node+`",`+rest+`}`)
 		}
 	}
+	write := func() int {
+		token, err := plainClient.Post(base(0)+"/sandbox/v1/token", "application/json", strings.NewReader(`{"persona":"healthcare-worker"}`))
+		if err != nil {
+			t.Fatal(err)
+		}
+		_ = token.Body.Close()
+		return token.StatusCode
+	}
 	all(`"kind":"slow-disk","delay":"PT0.3S"`)
 	began := time.Now()
-	token, err := plainClient.Post(base(0)+"/sandbox/v1/token", "application/json", strings.NewReader(`{"persona":"healthcare-worker"}`))
-	if err != nil {
-		t.Fatal(err)
-	}
-	_ = token.Body.Close()
-	if token.StatusCode != http.StatusOK || time.Since(began) < 300*time.Millisecond {
-		t.Errorf("a write on slow disks: %d after %v", token.StatusCode, time.Since(began))
+	if status := write(); status != http.StatusOK || time.Since(began) < 300*time.Millisecond {
+		t.Errorf("a write on slow disks: %d after %v", status, time.Since(began))
 	}
 	all(`"kind":"heal"`)
 	// A node can be started again even if its disk was too slow for a shutdown.
-	must(0, `{"node":"n3","kind":"slow-disk","delay":"PT10S"}`)
+	must(0, `{"node":"n3","kind":"slow-disk","delay":"PT10M"}`)
+	write() // whatever its outcome, it leaves n3 in a sync
 	must(0, `{"node":"n3","kind":"stop"}`)
 	must(0, `{"node":"n3","kind":"start"}`)
 	for body, want := range map[string]int{

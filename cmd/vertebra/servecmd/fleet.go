@@ -116,7 +116,7 @@ func NewFleet(p *node.Runner, s node.Settings, log *slog.Logger) (f *fleet, err 
 	}
 	s.Audiences, s.InternalPorts = &node.Audiences{}, &node.InternalPorts{}
 	for k := range s.Nodes {
-		n := &fleetNode{disk: labdisk.New(nil, time.Sleep)}
+		n := &fleetNode{disk: labdisk.New(nil, nil)}
 		if n.settings, err = nodeOf(s, k); err != nil {
 			return nil, err
 		}
