@@ -43,6 +43,7 @@ func TestNodeFollowsLoweredLimits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder
 		var now atomic.Pointer[limits]
+		now.Store(&limits{memory: 64 << 30})
 		w := NewWatcher(divide(64<<30, false), 4, slog.New(slog.NewTextHandler(&log, nil)))
 		w.read = func() limits { return *now.Load() }
 		go w.Run(t.Context())
