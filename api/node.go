@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"maps"
 	"slices"
 	"sync/atomic"
@@ -12,6 +13,7 @@ import (
 	"vertebra/api/framework/txn"
 	"vertebra/api/server/audit"
 	"vertebra/api/server/audit/archive"
+	"vertebra/api/server/backend"
 	"vertebra/api/server/delivery"
 	"vertebra/api/server/edge"
 	"vertebra/api/server/tokens"
@@ -131,6 +133,13 @@ func (n *Node) Outbox() *delivery.Outbox { return n.outbox }
 // Started tells the services which node they run on.
 func (n *Node) Started(node *cluster.Node) {
 	n.auditObjects.Destinations = node.Backups().Destinations()
+}
+
+// NewShipper returns the shipper of the node's audit log. The caller sets its retention. It must follow Started.
+func (n *Node) NewShipper(c backend.Cluster, log *audit.Log, logger *slog.Logger) *archive.Shipper {
+	return &archive.Shipper{
+		Cluster: c, Log: log, Logger: logger, Objects: &n.auditObjects, Speedup: n.auditObjects.Speedup,
+	}
 }
 
 // Open creates the node's Edge. Tasks can run from then on.

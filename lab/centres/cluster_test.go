@@ -129,9 +129,8 @@ func (n *node) serve(t *testing.T, services *api.Node, host *simnet.Host) {
 	clustertest.NoError(t, err)
 	n.locator = vertebrav1.NewLocatorClient(conn)
 
-	shipper := &archive.Shipper{
-		Cluster: over, Log: accesses, Keep: 24 * time.Hour, KeepLocal: time.Hour, Logger: log,
-	}
+	shipper := services.NewShipper(over, accesses, log)
+	shipper.Keep, shipper.KeepLocal = 24*time.Hour, time.Hour
 	var running sync.WaitGroup
 	running.Go(func() { _ = web.Serve(webPort) })
 	running.Go(func() { _ = rpc.Serve(rpcPort) })

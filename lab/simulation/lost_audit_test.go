@@ -14,6 +14,7 @@ import (
 
 	"vertebra/api/framework/access"
 	"vertebra/api/server/audit"
+	"vertebra/api/server/audit/archive"
 	"vertebra/bench/call"
 	"vertebra/cluster"
 )
@@ -29,6 +30,10 @@ func TestEverySurvivingChangeIsAudited(t *testing.T) {
 	crash := func(m *machine) { m.losePower(0, 0, false) }
 	restart := func(_ *world, m *machine) { m.on() }
 	forget := func(w *world, m *machine) { w.machines = w.others(m) }
+	archiveAndRemove := func(w *world, m *machine) {
+		moveEntries(w, w.others(m)[0])
+		remove(w, m)
+	}
 	for i, test := range []struct {
 		name    string
 		machine int
@@ -36,16 +41,19 @@ func TestEverySurvivingChangeIsAudited(t *testing.T) {
 		after   time.Duration
 		then    func(*world, *machine)
 		// twice allows a change to have its own entry besides the recovered one.
-		twice bool
+		twice   bool
+		speedup int
 	}{
-		{"the first node crashes and is removed", 0, crash, 20 * time.Second, remove, false},
-		{"another node never returns", 2, crash, 0, forget, false},
-		{"a node restarts at once", 1, crash, 0, restart, false},
-		{"a node restarts later", 1, crash, 20 * time.Second, restart, true},
-		{"a node is stopped and removed", 3, (*machine).off, 20 * time.Second, remove, false},
+		{"the first node crashes and is removed", 0, crash, 20 * time.Second, remove, false, 0},
+		{"another node never returns", 2, crash, 0, forget, false, 0},
+		{"a node restarts at once", 1, crash, 0, restart, false, 0},
+		{"a node restarts later", 1, crash, 20 * time.Second, restart, true, 0},
+		{"a node is stopped and removed", 3, (*machine).off, 20 * time.Second, remove, false, 0},
+		{"a node is removed after its entries were archived", 3, (*machine).off, 0, archiveAndRemove, false, 360},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			p := plan{Seed: uint64(1 + i), Shape: shape{Nodes: 4, Shards: 3, Voters: 3, Centres: 1, Rest: 1}}
+			p.Shape.AuditSpeedup = test.speedup
 			inWorld(t, p, io.Discard, func(w *world) {
 				if err := w.await(time.Minute, checkHealthy); err != nil {
 					w.fatalf("%v", err)
@@ -63,6 +71,20 @@ func TestEverySurvivingChangeIsAudited(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+// moveEntries names an archive through a machine, and waits until the entries that the shards have are in it.
+func moveEntries(w *world, m *machine) {
+	c, now := w.client("auditor", clinician()), time.Now()
+	defer c.Close()
+	_, err := c.tryAdmin(m, "/admin/v1/accesses/archive", archive.PlanChange{Location: w.archive, After: time.Hour})
+	w.check(err)
+	w.sleep(2 * time.Minute)
+	r, err := c.verifyChains(m, now)
+	w.check(err)
+	if r.Archived.Entries == 0 || r.Stored.Entries+r.Unsealed.Entries > 0 {
+		w.fatalf("not all entries have moved: %+v", r)
 	}
 }
 

@@ -114,10 +114,8 @@ func (m *machine) serve(ctx context.Context, node *cluster.Node, services *api.N
 		return err
 	}
 	web, admin, rpc := e.Server(handler), &http.Server{Handler: e.Operator()}, e.GRPCServer(nil, nil)
-	shipper := &archive.Shipper{
-		Cluster: over, Log: accesses, Keep: 365 * 24 * time.Hour, KeepLocal: 24 * time.Hour, Logger: log,
-		Speedup: archive.Speedup(m.world.plan.Shape.AuditSpeedup),
-	}
+	shipper := services.NewShipper(over, accesses, log)
+	shipper.Keep, shipper.KeepLocal = 365*24*time.Hour, 24*time.Hour
 	var work sync.WaitGroup
 	work.Go(func() { _ = web.Serve(m.host.Listen(httpPort)) })
 	work.Go(func() { _ = admin.Serve(m.host.Listen(adminPort)) })

@@ -11,6 +11,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"vertebra/api"
 	"vertebra/api/server/audit"
 	"vertebra/api/server/audit/archive"
 	"vertebra/api/server/edge"
@@ -32,7 +33,9 @@ type auditLogger struct {
 }
 
 // openAuditLog opens the audit log of a running node and starts shipping it to the cluster.
-func openAuditLog(ctx context.Context, node *cluster.Node, s Settings, with Deps) (*auditLogger, error) {
+func openAuditLog(
+	ctx context.Context, node *cluster.Node, services *api.Node, s Settings, with Deps,
+) (*auditLogger, error) {
 	if !s.Audit {
 		with.Log.Warn("audit logging is disabled; use --audit=false only for benchmarks")
 		return nil, nil
@@ -55,10 +58,9 @@ func openAuditLog(ctx context.Context, node *cluster.Node, s Settings, with Deps
 	a := &auditLogger{local: log, former: formerLogs{cluster: over, current: log, log: with.Log}}
 	shipping, stop := context.WithCancel(context.Background())
 	a.stop = stop
-	a.shipper = &archive.Shipper{
-		Cluster: over, Log: log, Keep: s.AuditRetention, KeepLocal: s.AuditLocal, Logger: with.Log,
-		Before: func(ctx context.Context) { a.former.shipSetAside(ctx, node.Disk(), s.Data) },
-	}
+	a.shipper = services.NewShipper(over, log, with.Log)
+	a.shipper.Keep, a.shipper.KeepLocal = s.AuditRetention, s.AuditLocal
+	a.shipper.Before = func(ctx context.Context) { a.former.shipSetAside(ctx, node.Disk(), s.Data) }
 	a.work.Go(func() { a.shipper.Run(shipping) })
 	return a, nil
 }

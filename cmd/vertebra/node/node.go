@@ -95,7 +95,7 @@ func Start(ctx context.Context, s Settings, with Deps) (_ *Running, err error) {
 	failed := ports.failed(ctx)
 	err = unlessFailed(ctx, failed, func(ctx context.Context) (err error) {
 		defer with.reportWait("waiting for the control group: a majority of its nodes must be up and able to reach this node's advertised address")()
-		if ports.accesses, err = openAuditLog(ctx, node, s, with); err != nil {
+		if ports.accesses, err = openAuditLog(ctx, node, ports.services, s, with); err != nil {
 			return err
 		}
 		return s.loadRevocations(ctx, node)

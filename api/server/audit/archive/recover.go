@@ -258,7 +258,8 @@ func (s *Shipper) withoutLogged(ctx context.Context, log string, receipts []audi
 		From: time.UnixMicro(receipts[0].Time), To: time.UnixMicro(receipts[len(receipts)-1].Time).Add(longestRequest),
 	}
 	latest := map[change]int64{}
-	err := (&Archive{Cluster: s.Cluster}).each(ctx, q, []record.Subject{""}, func(r *audit.Record) error {
+	stored := &Archive{Cluster: s.Cluster, Objects: s.Objects}
+	err := stored.each(ctx, q, []record.Subject{""}, func(r *audit.Record) error {
 		if !r.Changes || r.Log != log && r.Code != audit.Recovered {
 			return nil
 		}

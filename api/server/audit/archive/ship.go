@@ -53,6 +53,8 @@ type Shipper struct {
 	Logger          *slog.Logger
 	// If set, Before runs before any entries are recovered. It can ship former logs, whose entries then need no recovery.
 	Before func(context.Context)
+	// Objects reads the entries that have moved. If it is nil, a recovery that needs them fails.
+	Objects *Objects
 	// If set, Speedup shortens the time until an added home is first indexed.
 	Speedup Speedup
 
