@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"slices"
@@ -9,6 +10,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"vertebra/api/framework/access"
+	"vertebra/api/server/audit"
 )
 
 // accesses is a workload that reads two patients. Every successful read must end up in the audit log, unless its node
@@ -34,8 +36,8 @@ type loss struct {
 const (
 	// syncedWithin is the age of the oldest audit entry that a power failure may lose, if the machine is not slow.
 	syncedWithin = 100 * time.Millisecond
-	// unshippedFor is the same bound for the loss of a disk in a healthy cluster.
-	unshippedFor = 3 * time.Second
+	// shippedWithin is the same bound for the loss of a disk, if the cluster has been healthy for that long.
+	shippedWithin = 3 * time.Second
 )
 
 // unsyncedFor returns the age of the oldest audit entry that a power failure may lose. It allows for the syncs of a slow
@@ -84,6 +86,25 @@ func (m *machine) unsyncedFor() time.Duration {
 	return now - m.lastOutage.from + usual
 }
 
+// watchShipping keeps m.shippedTo current until the context ends.
+func (m *machine) watchShipping(ctx context.Context, log *audit.Log) {
+	at := m.world.bus.Now()
+	end, _ := log.End()
+	for m.world.sleepUnless(time.Second, ctx.Done()) {
+		if shipped, _ := log.ShippingProgress(); shipped >= end {
+			m.shippedTo.Store(int64(at))
+			at = m.world.bus.Now()
+			end, _ = log.End()
+		}
+	}
+}
+
+// unshippedFor returns the age of the oldest audit entry that may be only on the machine's disk. If the cluster has only
+// just healed, the node has had no chance to ship what it wrote before or during the faults.
+func (m *machine) unshippedFor() time.Duration {
+	return max(shippedWithin, m.world.bus.Now()-time.Duration(m.shippedTo.Load()))
+}
+
 // isWithin reports whether the read's node responded in one of the intervals.
 func (r auditedRead) isWithin(intervals []loss) bool {
 	return slices.ContainsFunc(intervals, func(l loss) bool { return l.Node == r.Node && l.From <= r.At && r.At <= l.To })
@@ -93,7 +114,7 @@ func (r auditedRead) isWithin(intervals []loss) bool {
 func (w *world) noteRepeat(m *machine) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.repeats = append(w.repeats, loss{m.name, w.bus.Now() - unshippedFor, w.bus.Now() + time.Second})
+	w.repeats = append(w.repeats, loss{m.name, w.bus.Now() - m.unshippedFor(), w.bus.Now() + time.Second})
 }
 
 // noteLoss records that a machine may lose its recent audit entries.

@@ -31,7 +31,7 @@ func diskFaults() []faultKind {
 			return b.hold(b.m.on)
 		}},
 		{name: "empty disk", weight: 1, longest: 5 * time.Second, reach: alone, run: func(b injection) bool {
-			b.w.noteLoss(b.m, unshippedFor)
+			b.w.noteLoss(b.m, b.m.unshippedFor())
 			b.m.losePower(0, 0, false)
 			return b.hold(b.m.emptyDisk, b.m.on)
 		}},
@@ -40,7 +40,7 @@ func diskFaults() []faultKind {
 			b.w.check(err)
 			b.w.noteRepeat(b.m)
 			b.hold()
-			b.w.noteLoss(b.m, unshippedFor)
+			b.w.noteLoss(b.m, b.m.unshippedFor())
 			b.m.losePower(0, 0, false)
 			b.m.emptyDisk()
 			b.m.insert(old)
@@ -49,7 +49,7 @@ func diskFaults() []faultKind {
 			return true
 		}},
 		{name: "wrong byte", weight: 1, reach: alone, run: func(b injection) bool {
-			b.w.noteLoss(b.m, unshippedFor)
+			b.w.noteLoss(b.m, b.m.unshippedFor())
 			b.m.losePower(100, 0, true)
 			defer b.m.on()
 			b.m.damaged.Store(true)

@@ -248,7 +248,7 @@ func operatorFaults() []faultKind {
 			return b.hold(b.add) && drains
 		}},
 		{name: "replaced", weight: 1, longest: time.Minute, reach: alone, fits: hasSpare, run: func(b injection) bool {
-			b.w.noteLoss(b.m, unshippedFor)
+			b.w.noteLoss(b.m, b.m.unshippedFor())
 			b.m.losePower(0, 0, false)
 			if !b.operate(healedWithin, func(ctx context.Context, node *cluster.Node) error { return node.RemoveNode(ctx, b.m.name, true) }) {
 				b.w.report("operator refused", "%s is not removed", b.m.name)

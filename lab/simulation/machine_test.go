@@ -35,6 +35,8 @@ type machine struct {
 	faultyDisk *labdisk.Disk // disk, with faults injected
 	// lastOutage is the latest interval in which the disk completed no sync. The world's lock guards it.
 	lastOutage diskOutage
+	// shippedTo is a simulated time before which the node has shipped all of its audit entries.
+	shippedTo atomic.Int64
 	// If set, onSync is called at the start of each sync.
 	onSync atomic.Pointer[func()]
 	// damaged is set once a file has been corrupted. The node may then exit, to repair itself on restart.

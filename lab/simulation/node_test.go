@@ -117,6 +117,7 @@ func (m *machine) serve(ctx context.Context, node *cluster.Node, services *api.N
 	shipper := services.NewShipper(over, accesses, log)
 	shipper.Keep, shipper.KeepLocal = 365*24*time.Hour, 24*time.Hour
 	var work sync.WaitGroup
+	work.Go(func() { m.watchShipping(ctx, accesses) })
 	work.Go(func() { _ = web.Serve(m.host.Listen(httpPort)) })
 	work.Go(func() { _ = admin.Serve(m.host.Listen(adminPort)) })
 	work.Go(func() { _ = rpc.Serve(m.host.Listen(grpcPort)) })
