@@ -87,7 +87,7 @@ func ReadWAN(path string) (wan.File, error) {
 }
 
 func startLabDisk(ctx context.Context, path string, log *slog.Logger) (*labdisk.Disk, error) {
-	disk := labdisk.New(nil, time.Sleep)
+	disk := labdisk.New(nil, nil)
 	read := func() error {
 		text, err := textfile.Read(path)
 		if err != nil {
