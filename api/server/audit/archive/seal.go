@@ -192,12 +192,22 @@ func (j blockJudge) judge(v record.Reader, rec record.Record, at int64) (audit.O
 		return audit.OriginForged, time.Time{}, nil
 	}
 	if at <= j.through { // a genuine block may have been written a second time
-		_, repeated, err := newVolumeFinder(v, rec.Key.Subject).find(audit.FoundBlock{Key: rec.Key, Time: at})
-		if repeated || err != nil {
+		if replayed, err := isReplayed(v, rec, at); replayed || err != nil {
 			return audit.OriginForged, expires, err
 		}
 	}
 	return audit.OriginSigned, expires, nil
+}
+
+// isReplayed reports whether a block was written after one with its fingerprint had been sealed, which no shipper does.
+// Before that, two copies of a log can each ship a block with the same fingerprint.
+func isReplayed(v record.Reader, rec record.Record, at int64) (bool, error) {
+	page, sealed, err := newVolumeFinder(v, rec.Key.Subject).find(audit.FoundBlock{Key: rec.Key, Time: at})
+	if !sealed || err != nil {
+		return false, err
+	}
+	link, _, err := v.Get(linkKey(page.home, page.number))
+	return rec.Time >= link.Time, err
 }
 
 // seal seals the next blocks of a home.

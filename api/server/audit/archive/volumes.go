@@ -346,10 +346,27 @@ func (r *reader) unseal(
 		}
 		b := &found[places[i]]
 		at := slices.IndexFunc(sealed, func(s audit.SealedBlock) bool { return s.Time == b.Time && s.Rest == b.Key.Rest })
-		if at < 0 {
-			return nil, fmt.Errorf("archive: volume %d of %s lacks a block: %w", p.number, p.home, audit.ErrCorrupt)
+		if at >= 0 {
+			b.Sealed = &sealed[at]
+		} else if err := r.unsealFromAnyPage(ctx, b); err != nil {
+			return nil, err
 		}
-		b.Sealed = &sealed[at]
 	}
 	return found, nil
+}
+
+// unsealFromAnyPage sets b.Sealed if the first page with its fingerprint has another block. Two copies of a log can each
+// ship a block with the same fingerprint.
+func (r *reader) unsealFromAnyPage(ctx context.Context, b *audit.FoundBlock) error {
+	end := time.Unix(b.Time, 0)
+	blocks, err := r.sealedWithin(ctx, []record.Subject{b.Key.Subject}, &audit.Query{}, end, end)
+	if err != nil {
+		return err
+	}
+	at := slices.IndexFunc(blocks, func(other audit.FoundBlock) bool { return other.Key == b.Key })
+	if at < 0 {
+		return fmt.Errorf("archive: the volumes of %s lack a block: %w", b.Key.Subject, audit.ErrCorrupt)
+	}
+	b.Sealed = blocks[at].Sealed
+	return nil
 }
