@@ -3,7 +3,6 @@ package shard
 import (
 	"slices"
 
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -11,12 +10,9 @@ import (
 // gets a log index of the current era, and without the mark its successor could repeat a version that was lost.
 //
 // The writes are copied first, since the transaction function may have retained them.
-func (s *Shard) markInherited(m *record.Mutation, era uint64) {
+func markInherited(m *record.Mutation, era uint64) {
 	inherits := func(w record.Write) bool { return w.Reindexes != 0 && w.Reindexes>>record.EraBits < era }
 	if era < record.FirstEraAfterLoss || !slices.ContainsFunc(m.Writes, inherits) {
-		return
-	}
-	if s.Host.Places.Version() < versions.Release10 {
 		return
 	}
 	m.Writes = slices.Clone(m.Writes)

@@ -220,8 +220,7 @@ const (
 	bundleComplete byte = 1 << iota
 	bundleOutcome
 	bundlePartial
-	// bundleInherited means that each record ends in a byte for Record.Inherited. No record has that mark before every
-	// node can read it.
+	// bundleInherited means that each record ends in a byte for Record.Inherited.
 	bundleInherited
 )
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 
-	"vertebra/cluster/versions"
 	"vertebra/storage"
 )
 
@@ -30,12 +29,10 @@ type layerChoice struct {
 	failures int
 }
 
-// wanted reports whether the next connection asks for layers. A node of 0.9 would neither send them nor complete their
-// installation. The control group is copied as a snapshot, because admitting layers needs it.
+// wanted reports whether the next connection asks for layers. The control group is copied as a snapshot, because
+// admitting layers needs it.
 func (c *layerChoice) wanted() bool {
-	h := c.replica.Host
-	canAdmit := h.Workers.Expunger != nil && c.replica.ID != 0 && c.failures < maxNotAdmitted
-	return canAdmit && h.Places.Version() >= versions.Release10
+	return c.replica.Host.Workers.Expunger != nil && c.replica.ID != 0 && c.failures < maxNotAdmitted
 }
 
 func (c *layerChoice) admit(ctx context.Context, m *storage.Manifest) error {

@@ -280,7 +280,7 @@ func (d *Txn) Evaluate(view *View) (mutation record.Mutation, res TxnResult, rul
 		}
 	}
 	if ruleErr == nil {
-		d.Shard.markInherited(&mutation, view.Era())
+		markInherited(&mutation, view.Era())
 		ruleErr = view.shareDocuments(&mutation)
 	}
 	d.spread = view.spreads(d.Subject, &mutation)

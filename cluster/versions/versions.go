@@ -20,19 +20,21 @@ const (
 	Release8 = 42
 	// Release9 added balancing by slots, and batch traces whose titles have another separator.
 	Release9 = 43
-	// Release10 is the current release. Anything that a node of Release9 would misread waits for it.
+	// Release10 added copies as layers, audit receipts, stored revocations, lists of patients and the pointers' inventory.
 	Release10 = 44
+	// Release11 is the current release. Anything that a node of Release10 would misread waits for it.
+	Release11 = 45
 
 	// Oldest is the version of the previous release, the only other one that works beside this build. A lower stored
 	// version counts as this one.
-	Oldest = Release9
+	Oldest = Release10
 	// Newest is the version of this build.
-	Newest = Release10
+	Newest = Release11
 )
 
 // Earlier returns the versions of all releases before this build, oldest first.
 func Earlier() []int {
-	return []int{Release1, Release2, Release3, Release4, Release5, Release6, Release7, Release8, Release9}
+	return []int{Release1, Release2, Release3, Release4, Release5, Release6, Release7, Release8, Release9, Release10}
 }
 
 // Protocol returns the version of the protocol between nodes that came with a cluster version. Each release has its

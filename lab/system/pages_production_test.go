@@ -121,8 +121,8 @@ func TestOperatorInABrowser(t *testing.T) {
 	runBrowserScript(t, "operator.js", "CHROMIUM="+chromium, "ADMIN=https://"+first.admin, "CERTS="+certs)
 }
 
-// A session is stored in the control group, whose leader may still run the previous release. That release's node also
-// cannot answer all of the console's queries, and the pages must say so.
+// A session is stored in the control group, whose leader may still run the previous release. It begins and ends on the
+// nodes of both releases, and the console counts them all.
 func TestPagesBesideThePreviousRelease(t *testing.T) {
 	previous := previousRelease(t)
 	t.Parallel()
@@ -144,9 +144,12 @@ func TestPagesBesideThePreviousRelease(t *testing.T) {
 	const signedIn = "You are user 555254239107"
 	v := newVisitor(t, nodes[0].base()).open("/records/sign-in", "token", resultOf(c.Token(t.Context())).must(t)).sees(200, signedIn)
 	cookies := v.client.Jar.Cookies(v.url)
-	v.open(nodes[2].base()+"/records/").sees(200, "Access token") // which keeps its sessions in cookies of its own
+	v.open(nodes[2].base()+"/records/").sees(200, signedIn)
 	v.open(nodes[1].base()+"/records/").sees(200, signedIn)
-	v.open("/records/sign-out", "", "").client.Jar.SetCookies(v.url, cookies)
-	v.open(nodes[0].base()+"/records/").sees(200, "Access token", "!"+signedIn)
-	v.open("http://"+r.admin+"/console/validation").sees(200, "not upgraded: n3", "!No write has broken")
+	v.open("/records/sign-out", "", "")
+	for _, n := range nodes {
+		v.client.Jar.SetCookies(v.url, cookies)
+		v.open(n.base()+"/records/").sees(200, "Access token", "!"+signedIn)
+	}
+	v.open("http://"+r.admin+"/console/validation").sees(200, "No write has broken", "!Not counted")
 }

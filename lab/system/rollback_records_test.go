@@ -2,6 +2,7 @@ package system
 
 import (
 	"context"
+	"encoding/json"
 	"flag"
 	"fmt"
 	"net/http"
@@ -15,10 +16,13 @@ import (
 	"time"
 
 	"github.com/tidwall/gjson"
+	"github.com/tidwall/sjson"
 
 	"vertebra/api/client"
+	"vertebra/api/load"
 	"vertebra/bench/history"
 	"vertebra/bench/people"
+	"vertebra/bench/prescribing"
 	"vertebra/cmd/vertebra/adminapi"
 	"vertebra/cmd/vertebra/cmdtest"
 	"vertebra/cmd/vertebra/servecmd"
@@ -34,6 +38,9 @@ type prescriptionCase struct {
 	// status is the tracker's code afterwards. It is empty for a cancellation without an order, which trackers hide.
 	status string
 }
+
+// isExpired reports whether the order's validity period has ended.
+func (c prescriptionCase) isExpired() bool { return c.status == "0004" }
 
 // prescriptionCases reach every status that needs no change of the clock, which leaves out only No-Claimed. The issues
 // of a repeat have the statuses that the tracker does not show for a whole prescription.
@@ -129,6 +136,7 @@ type livedIn struct {
 	t             *testing.T
 	cluster       *rollingCluster
 	people        *people.Generator
+	signer        *prescribing.Signer
 	prescriptions []storedPrescription
 	reads         []livedInRead
 }
@@ -173,6 +181,8 @@ const busyPatient = 0
 func newLivedIn(c *rollingCluster, program string) *livedIn {
 	t := c.t
 	l := &livedIn{t: t, cluster: c, people: people.New(*livedInSeed)}
+	// The card must have been valid when the oldest order was written.
+	l.signer = resultOf(prescribing.NewSigner(time.Now().AddDate(0, -9, 0))).must(t)
 	l.prescriptions = choosePrescriptions(t, l.people)
 	patients := []int{busyPatient}
 	for _, p := range l.prescriptions {
@@ -183,8 +193,7 @@ func newLivedIn(c *rollingCluster, program string) *livedIn {
 	for _, i := range patients {
 		lines = append(l.people.Person(i).AppendLine(lines), '\n')
 	}
-	file := cmdtest.WriteFile(t, string(lines))
-	runIn(t, c.dir, program, "load", file, "--grpc", c.ports[0][1], "--application", "loader")
+	l.load(program, lines)
 
 	api := l.connect(c.nodes[0])
 	var replaced, pointers int
@@ -196,7 +205,11 @@ func newLivedIn(c *rollingCluster, program string) *livedIn {
 		t.Fatalf("%d summaries were replaced, and %d pointers created", replaced, pointers)
 	}
 	for _, p := range l.prescriptions {
-		l.send(api, p.Messages[:p.sent])
+		if p.isExpired() {
+			l.load(program, l.historyLine(p)) // the service rejects an order that has expired
+		} else {
+			l.send(api, p.Messages[:p.sent])
+		}
 		l.addRead("/fhir-dispensing/FHIR/R4/Task", "identifier", p.ID)
 		if p.status == "" {
 			expectItems(t, 0, api.TrackPrescriptions(t.Context(), url.Values{"identifier": {p.ID}}))
@@ -214,6 +227,34 @@ func newLivedIn(c *rollingCluster, program string) *livedIn {
 	t.Logf("%d patients have %d prescriptions, %d replaced summaries and %d pointers; %d reads",
 		len(patients)-1, len(l.prescriptions), replaced, pointers, len(l.reads))
 	return l
+}
+
+// load loads lines with the load command of the given program.
+func (l *livedIn) load(program string, lines []byte) {
+	file := cmdtest.WriteFile(l.t, string(lines))
+	runIn(l.t, l.cluster.dir, program, "load", file, "--grpc", l.cluster.ports[0][1], "--application", "loader")
+}
+
+// historyLine returns the line that loads the messages of a prescription that have arrived, each at its own time.
+func (l *livedIn) historyLine(p storedPrescription) []byte {
+	var messages []map[string]any
+	for _, m := range p.Messages[:p.sent] {
+		messages = append(messages, map[string]any{"at": m.At, "body": json.RawMessage(l.signed(m))})
+	}
+	return resultOf(json.Marshal(map[string]any{
+		"resourceType": load.PrescriptionHistory, "id": p.ID, "nhsNumber": l.people.Number(p.patient), "messages": messages,
+	})).must(l.t)
+}
+
+// signed returns the body of a message. It signs an order again, because no CA vouches for a generated prescriber.
+func (l *livedIn) signed(m history.Message) []byte {
+	if m.Kind != history.Order {
+		return m.Body
+	}
+	const signature = `entry.#(resource.resourceType=="Provenance").resource.signature.0.data`
+	const placeholder = "U0lHTkFUVVJF" // which Sign replaces
+	order := resultOf(sjson.SetBytes(m.Body, signature, placeholder)).must(l.t)
+	return resultOf(l.signer.Sign(order, m.At)).must(l.t)
 }
 
 // writePast gives a patient three more versions, and some of their generated summaries and pointers.
@@ -291,7 +332,7 @@ func (l *livedIn) send(api *client.Client, messages []history.Message) {
 			send = api.ClaimPrescription
 		}
 		// A cancellation that precedes its order is stored, although its response is an error.
-		if _, err := send(l.t.Context(), m.Body); err != nil && m.Kind != history.Cancellation {
+		if _, err := send(l.t.Context(), l.signed(m)); err != nil && m.Kind != history.Cancellation {
 			l.t.Fatalf("%s: %v", m.Kind, err)
 		}
 	}
@@ -427,7 +468,7 @@ func (l *livedIn) startLoad() (stop func()) {
 func (l *livedIn) finishPrescriptions() {
 	api := l.connect(l.cluster.nodes[:]...)
 	for _, p := range l.prescriptions {
-		if p.Issues == 1 && p.status != "0004" && p.Messages[len(p.Messages)-1].Kind == history.Claim {
+		if p.Issues == 1 && !p.isExpired() && p.Messages[len(p.Messages)-1].Kind == history.Claim {
 			l.send(api, p.Messages[p.sent:])
 			l.awaitStatus(api, p.ID, "0008")
 		}

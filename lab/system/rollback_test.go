@@ -20,6 +20,7 @@ import (
 
 	"vertebra/api"
 	"vertebra/api/server/edge"
+	"vertebra/bench/prescribing"
 	"vertebra/cluster"
 	"vertebra/cluster/versions"
 	"vertebra/cmd/vertebra/servecmd"
@@ -54,6 +55,9 @@ func startRollingCluster(t *testing.T, program string) *rollingCluster {
 	for i := range c.ports {
 		c.ports[i] = freeAddresses(t, 5)
 	}
+	if err := prescribing.WriteAuthority(c.dir); err != nil {
+		t.Fatal(err)
+	}
 	c.startAll(program)
 	return c
 }
@@ -76,6 +80,7 @@ func (c *rollingCluster) start(i int, program string) {
 		"--data", filepath.Join(c.dir, fmt.Sprint(i)), "--access", "gateway", "--shards", "2", "--election-timeout", "2s",
 		"--http", ports[0], "--grpc", ports[1], "--admin", ports[2], "--peer", ports[3], "--gossip", ports[4],
 		"--bootstrap-expect", "3", "--join", c.ports[0][4]+","+c.ports[1][4]+","+c.ports[2][4])
+	cmd.Args = append(cmd.Args, prescribing.AuthorityFlags(c.dir)...)
 	cmd.Env = append(os.Environ(), "VERTEBRA_HOLD_VERSION=true", "VERTEBRA_LOG_LEVEL=debug") // for awaitBackfills
 	p.launch(cmd)
 	c.nodes[i] = p

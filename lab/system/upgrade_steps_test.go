@@ -93,10 +93,10 @@ func startUpgradeTrial(t *testing.T, program string) *upgradeTrial {
 	u := &upgradeTrial{t: t, dir: t.TempDir(), nodes: threeNodes(t)}
 	u.settings = filepath.Join(filepath.Dir(program), "docs", "deploy", "node.yaml")
 	runIn(t, u.dir, program, "certs", "dev", "--out", "certs", "--nodes", "n1,n2,n3")
-	// This stands for the national authority, whose files the operator has fetched but no node has.
+	// This stands for the national authority.
 	runIn(t, u.dir, builtBinary(t), "certs", "dev", "--out", "national", "--nodes", "unused")
-	runIn(t, u.dir, "sh", "-c", "cp national/prescriber* .")
-	u.signer = resultOf(prescribing.ParseSigner(resultOf(prescribing.ReadCard(u.dir)).must(t))).must(t)
+	card := resultOf(prescribing.ReadCard(filepath.Join(u.dir, "national"))).must(t)
+	u.signer = resultOf(prescribing.ParseSigner(card)).must(t)
 	var endpoints []string
 	for _, n := range u.nodes {
 		ports := freeAddresses(t, 3)
@@ -112,7 +112,7 @@ func startUpgradeTrial(t *testing.T, program string) *upgradeTrial {
 		vertebra access app my-system --scope urn:nhsd:apim:user-nhs-id:aal3:fhir-prescribing \
 		  --scope urn:nhsd:apim:user-nhs-id:aal3:fhir-dispensing
 		printf 'a-long-password\na-long-shared-key\n' >mailbox.secrets
-		vertebra mailbox add A83008OT001 --ods A83008 --secrets mailbox.secrets
+		vertebra mailbox add A83008OT001 --ods A83008 --secrets mailbox.secrets --sends SPINE_PDS_MESH_V1
 		vertebra mailbox add X26HC037 --ods X26 --service --secrets mailbox.secrets`)
 	runIn(t, u.dir, program, u.loadArguments...)
 	certs := filepath.Join(u.dir, "certs")
@@ -131,6 +131,7 @@ func (u *upgradeTrial) serve(n *secureNode, program string) {
 	n.process = &process{t: u.t, http: n.http, grpc: n.grpc, admin: n.admin}
 	cmd := exec.Command(program, "serve", "--config", u.settings, "--node-id", n.id, "--dc", "dc-"+n.id,
 		"--data", n.id, "--certs", "certs", "--public-url", "https://"+n.http,
+		"--prescribers-ca", "national/prescribers-ca.pem", "--prescribers-crl", "national/prescribers-crl.pem",
 		"--http", n.http, "--grpc", n.grpc, "--admin", n.admin,
 		"--peer", n.peer, "--advertise-peer", n.peer, "--gossip", n.gossip, "--advertise-gossip", n.gossip,
 		"--join", u.nodes[0].gossip+","+u.nodes[1].gossip+","+u.nodes[2].gossip)

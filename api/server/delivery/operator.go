@@ -14,7 +14,6 @@ import (
 	"vertebra/api/server/backend"
 	"vertebra/api/services/events"
 	"vertebra/cluster"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -299,12 +298,8 @@ func (d *Deliverer) setWebhook(ctx context.Context, r Request) (a Response, err 
 		return a, badOperation("the URL of a webhook must begin with http:// or https://, and have no user name")
 	}
 	if !keeps(r.Criteria) {
-		filter, err := events.ParseFilter(r.Criteria)
-		if err != nil {
+		if _, err := events.ParseFilter(r.Criteria); err != nil {
 			return a, badOperation(err.Error())
-		}
-		if filter.NeedsUpgrade() && !d.Cluster.Supports(versions.Release10) {
-			return a, badOperation("lists and signals about pointers are unavailable until every node is upgraded")
 		}
 		a.Note = events.SignalWarning(r.Criteria)
 	}

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"vertebra/api/server/audit"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -77,7 +76,7 @@ func (e *Edge) withEntry(ctx context.Context, entry audit.Entry) context.Context
 // authorFor returns the author whose receipt a transaction on a subject must carry, or nil.
 func authorFor(ctx context.Context, subject record.Subject) *author {
 	a, _ := ctx.Value(authorKey{}).(*author)
-	if a == nil || !a.edge.cluster.Supports(versions.Release10) {
+	if a == nil {
 		return nil
 	}
 	a.mu.Lock()

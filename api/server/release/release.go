@@ -8,7 +8,7 @@ import (
 
 // Number is the semantic version of this release. It is a constant so that a build without git tags or linker flags
 // has it too. The cluster version, not this number, decides which formats nodes may write.
-const Number = "0.10.0"
+const Number = "0.11.0-dev"
 
 // Tag is the release in the form of a Go module version, which the services report.
 const Tag = "v" + Number

@@ -9,14 +9,13 @@ import (
 
 	"vertebra/api/framework/txn"
 	"vertebra/api/server/apitest"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
 func noon() time.Time { return time.Date(2030, 6, 1, 12, 0, 0, 0, time.UTC) }
 
 // addAndStore runs a node that reads some revocations.
-func addAndStore(t *testing.T, c *apitest.Cluster, revocations map[string]time.Time) *Register {
+func addAndStore(t *testing.T, c *apitest.Cluster, revocations map[string]time.Time) {
 	t.Helper()
 	r := restarted(t, c)
 	r.Add(nil, revocations, c.Time)
@@ -24,7 +23,6 @@ func addAndStore(t *testing.T, c *apitest.Cluster, revocations map[string]time.T
 	if err := r.Store(t.Context(), c); err != nil {
 		t.Fatal(err)
 	}
-	return r
 }
 
 // restarted returns the register of a node that has no files.
@@ -111,18 +109,6 @@ func TestHowLongRevocationsAreKept(t *testing.T) {
 		if r.Since("stolen").IsZero() || r.Since("listed").IsZero() || r.Since("dropped").IsZero() != (years > keptYears) {
 			t.Errorf("after %d years: %v, %v, %v", years, r.Since("stolen"), r.Since("listed"), r.Since("dropped"))
 		}
-	}
-}
-
-func TestNothingIsStoredBesideAnOlderRelease(t *testing.T) {
-	c := &apitest.Cluster{Time: noon(), Version: versions.Release10 - 1}
-	r := addAndStore(t, c, map[string]time.Time{"stolen": Always()})
-	if records, _, _ := storedRecords(t, c); len(records) > 0 || r.Since("stolen").IsZero() || r.Unstored() != 1 {
-		t.Errorf("%d records are stored and %d wait", len(records), r.Unstored())
-	}
-	c.Version = versions.Release10
-	if err := r.Store(t.Context(), c); err != nil || restarted(t, c).Since("stolen").IsZero() {
-		t.Errorf("it is not stored after the upgrade: %v", err)
 	}
 }
 

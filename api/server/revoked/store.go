@@ -12,7 +12,6 @@ import (
 	"vertebra/api/framework/txn"
 	"vertebra/api/server/backend"
 	"vertebra/cluster"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -96,13 +95,12 @@ func (r *Register) prune(now time.Time) {
 	}
 }
 
-// Store writes what the control group lacks, in transactions of a bounded size. It does nothing until every node knows
-// the table.
+// Store writes what the control group lacks, in transactions of a bounded size.
 func (r *Register) Store(ctx context.Context, c backend.Cluster) error {
 	const timeout = 10 * time.Second
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	for r.Unstored() > 0 && c.Supports(versions.Release10) && ctx.Err() == nil {
+	for r.Unstored() > 0 && ctx.Err() == nil {
 		now := c.Now()
 		batch := r.nextBatch(now)
 		var stored []record.Write

@@ -19,9 +19,6 @@ type LineOptions struct {
 	KeepMerge bool
 	// Force loads the line even if it is a repeat, or describes another person than the number's owner.
 	Force bool
-	// Forgetful loads a line without remembering it. It is for a cluster with a node that could load another line and
-	// leave this one remembered.
-	Forgetful bool
 }
 
 // ParseLine is like [ParseSeedAt], but for a line of a load. A sandbox's seed always replaces its patient. A line has
@@ -35,9 +32,7 @@ func ParseLine(line []byte, now time.Time, o LineOptions) (Seed, error) {
 	s, err := readSeed(v, now)
 	s.keepsMerge = s.keepsMerge || o.KeepMerge
 	s.guarded, s.forced = !o.Force, o.Force
-	if !o.Forgetful {
-		s.hash = max(hash, 1)
-	}
+	s.hash = max(hash, 1)
 	return s, err
 }
 

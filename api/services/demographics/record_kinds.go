@@ -10,7 +10,6 @@ import (
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 	"vertebra/storage/record/prefetch"
 )
@@ -51,9 +50,7 @@ func (s *server) kinds() []service.RecordKind {
 
 // put parses a loaded patient.
 func (s *server) put(put *vertebrav1.PutPerson) (service.LoadSpec, error) {
-	seed, err := ParseLine(put.GetJson(), s.env.Now(), LineOptions{
-		KeepMerge: put.GetKeepMerge(), Force: put.GetForce(), Forgetful: !s.env.Supports(versions.Release10),
-	})
+	seed, err := ParseLine(put.GetJson(), s.env.Now(), LineOptions{KeepMerge: put.GetKeepMerge(), Force: put.GetForce()})
 	if err != nil {
 		return service.LoadSpec{}, err
 	}

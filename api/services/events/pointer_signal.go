@@ -118,9 +118,3 @@ func (q SignalRequest) ForOrganisation(caller access.Caller, ods, extension stri
 
 // Organisation returns the organisation that ForOrganisation has set, or "".
 func (q SignalRequest) Organisation() string { return q.organisation }
-
-// NeedsUpgrade reports whether a node of release 0.9 would match the filter wrongly.
-func (f Filter) NeedsUpgrade() bool { return f.Type == PointerSignal || f.list() != "" }
-
-// Filter returns the request's criteria.
-func (q SignalRequest) Filter() Filter { return q.filter }

@@ -57,7 +57,7 @@ func newWorld(t interface{ Fatal(...any) }) *world {
 	}
 	kind := service.RecordType{Table: orders, Auxiliary: []record.Table{orderParts}, Description: "orders", Life: life}
 	w.server = newServer(Config{Records: service.Catalogue{}.With(nil, kind)},
-		&service.Env{Store: w, Now: func() time.Time { return w.now }, Supports: func(int) bool { return true }})
+		&service.Env{Store: w, Now: func() time.Time { return w.now }})
 	w.Patients = unchangedPatients{}
 	return w
 }

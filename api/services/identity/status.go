@@ -9,7 +9,6 @@ import (
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/rest"
 	"vertebra/api/framework/txn"
-	"vertebra/cluster/versions"
 )
 
 // restrict plans Patient/$restrict, which applies to the patient whichever of their numbers the request names.
@@ -41,9 +40,6 @@ func (p procedure) restrictSteps() []step {
 		h, err := people.HolderOf(tx, fhir.Number(tx.Subject()))
 		if err != nil || h.Into == "" || h.Security == op.Security {
 			return err
-		}
-		if !p.env.Supports(versions.Release10) { // an older leader would drop the commit's alerts
-			return p.Patients.SetSecurity(tx, op.Security, now)
 		}
 		return p.Patients.Relabel(tx, op.Security)
 	}

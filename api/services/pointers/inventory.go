@@ -23,7 +23,6 @@ import (
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/visibility"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 	"vertebra/storage/record/prefetch"
 )
@@ -136,12 +135,11 @@ func (s *producer) awaitInventory(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		isUpgraded := s.env.Supports(versions.Release10)
-		if done && isUpgraded {
+		if done {
 			s.hasInventory.Store(true)
 			return nil
 		}
-		if !isUpgraded || time.Since(s.firstInventory()) > backfillWait {
+		if time.Since(s.firstInventory()) > backfillWait {
 			return errBeingIndexed
 		}
 		if err := service.Pause(ctx, 50*time.Millisecond); err != nil {

@@ -94,7 +94,7 @@ func TestBatchesAgainstAModel(t *testing.T) {
 			return all
 		}
 		u.after = func() { held() }
-		s, model, waits := &server{env: &service.Env{Supports: func(int) bool { return true }, Store: u, Server: u, Now: u.Now}}, map[string]string{}, map[string]bool{}
+		s, model, waits := &server{env: &service.Env{Store: u, Server: u, Now: u.Now}}, map[string]string{}, map[string]bool{}
 		var batches []string
 		run := func(i int) ([]*line, error) {
 			f, _ := openFile((&counted{bytes: []byte(batches[i])}).stored, filePosition{})

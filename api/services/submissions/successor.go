@@ -10,7 +10,6 @@ import (
 	"vertebra/api/framework/job"
 	"vertebra/api/framework/matching"
 	"vertebra/api/framework/txn"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -23,9 +22,6 @@ import (
 
 // predecessors returns the closed organisations whose resources an organisation may correct, nearest first.
 func (s *server) predecessors(ctx context.Context, organisation string) (closed []string, err error) {
-	if !s.env.Supports(versions.Release10) { // an older node would repeat a batch differently
-		return nil, nil
-	}
 	err = s.env.Store.Within(directory.MaxAge)(ctx, directory.Subject, func(r record.Reader) (err error) {
 		closed, err = directory.Inherited(r, organisation, s.env.Now())
 		return err

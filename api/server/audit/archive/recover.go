@@ -14,7 +14,6 @@ import (
 	"vertebra/api/server/audit"
 	"vertebra/api/server/backend"
 	"vertebra/cluster/background"
-	"vertebra/cluster/versions"
 	"vertebra/consensus/pacing"
 	"vertebra/storage/record"
 )
@@ -106,9 +105,6 @@ func (s *Shipper) recoverOwn(ctx context.Context, started time.Time) error {
 // recoverCrashed recovers the entries of the members that are lost without having stopped. done has, for each log, the
 // latest loss for which that has happened. It omits step 4, because a node that is only cut off may still make changes.
 func (s *Shipper) recoverCrashed(ctx context.Context, done map[string]time.Time) error {
-	if !s.Cluster.Supports(versions.Release10) {
-		return nil
-	}
 	for _, m := range s.Cluster.Members() {
 		if m.Left || !m.LostSince.After(done[m.Server]) || s.Cluster.Now().Sub(m.LostSince) < crashedAfter {
 			continue

@@ -3,31 +3,18 @@ package operations
 import (
 	"context"
 	"errors"
-	"time"
 
 	"google.golang.org/genproto/googleapis/api/httpbody"
 
 	"vertebra/api/fhir"
-	"vertebra/api/fhir/issues"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/api/services/events"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 	"vertebra/storage/record/prefetch"
 )
-
-// errNotUpgraded rejects what a node of release 0.9 would misread.
-var errNotUpgraded = errors.New("events: lists and signals about pointers are unavailable until every node is upgraded")
-
-func notUpgradedMapping() service.ErrorMapping {
-	return service.ErrorMapping{
-		Name: "events.errNotUpgraded", Is: service.Equals(errNotUpgraded), Retry: 5 * time.Second,
-		Issue: func(error) *fhir.Issue { return issues.ServiceUnavailable().WithDetail(errNotUpgraded.Error()) },
-	}
-}
 
 // serveMembership handles a request about one patient on a list. Its response is 204, unless do fails.
 func (s *signalsServer) serveMembership(ctx context.Context, o service.Operation, r *vertebrav1.ListMemberRequest,
@@ -36,9 +23,6 @@ func (s *signalsServer) serveMembership(ctx context.Context, o service.Operation
 		m, err := events.ParseMembership(c.Caller().Application, r.GetName(), r.GetNhsNumber())
 		if err != nil {
 			return fhir.Response{}, err
-		}
-		if !s.env.Supports(versions.Release10) {
-			return fhir.Response{}, errNotUpgraded
 		}
 		return fhir.Response{Status: 204}, do(ctx, c, m)
 	})

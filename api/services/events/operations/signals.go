@@ -16,7 +16,6 @@ import (
 	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/api/services/events"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -40,7 +39,7 @@ func (c SignalsConfig) New(env *service.Env) service.Module {
 		Access: service.Access{Policy: events.AccessPolicy()},
 		Errors: service.ErrorFormat{
 			Codes: fhir.SpineCodes, Unrouted: withoutID(fhir.SpineCodes),
-			Mappings: []service.ErrorMapping{{Name: "events.SignalError", Is: service.Is[*events.SignalError], Issue: issueOf}, notUpgradedMapping()},
+			Mappings: []service.ErrorMapping{{Name: "events.SignalError", Is: service.Is[*events.SignalError], Issue: issueOf}},
 			Render: func(f service.Failure) (body []byte, contentType string) {
 				refusal := events.NewSignalError(f.Status, f.Text)
 				return refusal.JSON(), refusal.ContentType()
@@ -139,9 +138,6 @@ func (s *signalsServer) parse(c service.Call, body *httpbody.HttpBody, create bo
 	}
 	if err != nil {
 		return q, err
-	}
-	if q.Filter().NeedsUpgrade() && !s.env.Supports(versions.Release10) {
-		return q, errNotUpgraded
 	}
 	ods, extension := c.Request().Header("Nhsd-End-User-Organisation-Ods"), c.Request().Header("Nhsd-End-User-Organisation")
 	q, err = q.ForOrganisation(c.Caller(), ods, extension, s.env.Server.Strict())

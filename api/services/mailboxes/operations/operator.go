@@ -9,7 +9,6 @@ import (
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/api/services/mailboxes"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -39,9 +38,6 @@ func (s *Server) register(ctx context.Context, _ url.Values, body io.Reader) (an
 }
 
 func (s *Server) remove(ctx context.Context, query url.Values, _ io.Reader) (any, error) {
-	if !s.env.Supports(versions.Release10) { // an older node would let another organisation take the ID
-		return nil, &service.BadOperationError{Reason: "a mailbox cannot be removed until the upgrade is finalised"}
-	}
 	id := query.Get("id")
 	err := s.env.Store.Update(ctx, mailboxes.RegistrySubject(id), func(tx *txn.Tx) error { return mailboxes.Remove(tx, id) })
 	if errors.Is(err, mailboxes.ErrNoMailbox) {
