@@ -271,7 +271,4 @@ func TestReadsOverGRPCAskForTheirAge(t *testing.T) {
 	if asked := node.asked.Get("vertebra-max-age"); !slices.Equal(asked, []string{"5"}) {
 		t.Errorf("the read asks for an age of %q", asked)
 	}
-	if asked := node.asked.Get("cache-control"); !slices.Equal(asked, []string{"max-age=5"}) {
-		t.Errorf("asked for %q", asked)
-	}
 }

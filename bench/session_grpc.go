@@ -23,9 +23,8 @@ type fhirSession struct {
 func (s *fhirSession) read(ctx context.Context, q readRequest) ([]patientResponse, error) {
 	ctx = metadata.AppendToOutgoingContext(ctx, "x-request-id", uuid.NewString())
 	if s.target.MaxAge > 0 {
-		// A node of the previous release knows only the second header.
 		seconds := strconv.Itoa(int(s.target.MaxAge.Seconds()))
-		ctx = metadata.AppendToOutgoingContext(ctx, "vertebra-max-age", seconds, "cache-control", "max-age="+seconds)
+		ctx = metadata.AppendToOutgoingContext(ctx, "vertebra-max-age", seconds)
 	}
 	var header metadata.MD
 	body, err := s.client.ReadPatient(ctx, &vertebrav1.ReadPatientRequest{NhsNumber: q.numbers[0]}, grpc.Header(&header))

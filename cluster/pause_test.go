@@ -177,7 +177,7 @@ func TestReadsAreLocalWhereAPauseWouldBeNoticed(t *testing.T) {
 		"one machine":    {onMachines("111"), "n1 n2 n3"},
 		"two machines":   {onMachines("112"), "n1 n2"},
 		"three machines": {onMachines("123"), ""},
-		// The others do not say which kernel they run on, like nodes of the previous release.
+		// The others do not say which kernel they run on.
 		"unknown machines":  {onThird(cluster.Machine{Virtual: true, Kernel: kernel{0, 1}}), "n1 n2"},
 		"clocks that count": {onThird(cluster.Machine{Virtual: true, CountsPauses: true}), "n1 n2 n3"},
 	} {

@@ -52,10 +52,7 @@ func WithRequestID(id string) Option { return WithHeader(headerRequestID, id) }
 // linearizable.
 func WithMaxAge(age time.Duration) Option {
 	seconds := fmt.Sprint(int64(max(age, 0) / time.Second))
-	return func(r *Request) {
-		r.Header.Set("Vertebra-Max-Age", seconds)
-		r.Header.Set("Cache-Control", "max-age="+seconds) // for a node of the previous release
-	}
+	return WithHeader("Vertebra-Max-Age", seconds)
 }
 
 // Response is a complete HTTP response.

@@ -57,7 +57,6 @@ type Load struct {
 	// Saturated is set while busy cores may delay the node's responses. Earlier releases ignore it, and never set it.
 	Saturated bool
 	// DiskQueued is set while the node receives a copy and its disk delays requests, so that the sources slow down.
-	// Earlier releases ignore it, and never set it.
 	DiskQueued bool
 }
 

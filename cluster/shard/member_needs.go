@@ -58,8 +58,7 @@ type logFacts struct {
 // needOf decides what a member needs. It judges by positions, because a member that has not heard from its leader
 // believes that it has caught up.
 func needOf(m memberFacts, log logFacts) need {
-	// The previous release reports no position.
-	hasStored := m.claim != nil && !m.claim.Behind && (m.claim.Stored == 0 || m.claim.Stored >= log.visible)
+	hasStored := m.claim != nil && !m.claim.Behind && m.claim.Stored >= log.visible
 	// Until the floor has passed a member, the member has at least reached the floor.
 	outOfReach := log.givenUp && log.first > max(m.position, log.floor)+1
 	switch {

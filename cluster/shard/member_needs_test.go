@@ -21,7 +21,7 @@ func TestWhatAMemberNeeds(t *testing.T) {
 		want   need
 	}{
 		"present":                       {responds(CopyClaim{Stored: 1000}), kept, needsNothing},
-		"of the previous release":       {responds(CopyClaim{}), kept, needsNothing},
+		"unaware that its log is empty": {responds(CopyClaim{}), kept, needsLog},
 		"silent":                        {silent, kept, needsLog},
 		"removed":                       {memberFacts{}, kept, isGone},
 		"unknown here, but responding":  {memberFacts{claim: &CopyClaim{Behind: true}}, kept, needsLog},

@@ -2,6 +2,7 @@ package slowlog
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"log/slog"
 	"math"
@@ -127,11 +128,16 @@ func TestPagesHaveEveryRequestOnce(t *testing.T) {
 		if want != -1 {
 			t.Errorf("the pages end before request %d", want)
 		}
-		// A node of an earlier release responds to every query with its latest requests.
-		for _, q := range []Query{q, {Faults: true}} {
-			if q.IsAnsweredBy(logs[0].Find(Query{})) {
-				t.Errorf("%+v takes the latest requests for an answer", q)
-			}
-		}
 	})
+}
+
+func TestANodeThatIsStartingDoesNotAnswerForItsFaults(t *testing.T) {
+	log, q := newLog(), Query{Faults: true}
+	if q.IsAnsweredBy(log.Find(q)) {
+		t.Error("a report without counts is taken for an answer")
+	}
+	log.SetFaults(func() json.RawMessage { return json.RawMessage("[]") })
+	if !q.IsAnsweredBy(log.Find(q)) {
+		t.Error("a report with counts is not taken for an answer")
+	}
 }

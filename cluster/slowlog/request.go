@@ -111,14 +111,9 @@ type Query struct {
 
 func (q Query) isTooLate(r Request) bool { return !q.Before.IsZero() && !r.Ended.Before(q.Before) }
 
-// IsAnsweredBy reports whether one node's report answers the query. A node of an earlier release ignores the fields that
-// it does not know, and lists its latest requests.
-func (q Query) IsAnsweredBy(r Report) bool {
-	if q.Faults {
-		return len(r.Faults) > 0
-	}
-	return !slices.ContainsFunc(r.Requests, q.isTooLate)
-}
+// IsAnsweredBy reports whether one node's report answers the query. A node that is still starting has no counts of
+// invalid writes, and lists its latest requests instead.
+func (q Query) IsAnsweredBy(r Report) bool { return !q.Faults || len(r.Faults) > 0 }
 
 func (q Query) limit() int {
 	if q.Limit <= 0 {
@@ -133,7 +128,7 @@ type Report struct {
 	Requests []Request `json:"requests"`
 	// Since is the time from which every responding node still has all its slow requests.
 	Since time.Time `json:"since"`
-	// Missing lists the nodes that did not respond, or run a release that cannot answer the query.
+	// Missing lists the nodes that did not respond, or cannot answer the query yet.
 	Missing []string `json:"missing,omitempty"`
 	// Traffic holds the summaries by node ID; see [Log.SetTraffic].
 	Traffic map[string]json.RawMessage `json:"traffic,omitempty"`

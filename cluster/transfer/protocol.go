@@ -8,8 +8,7 @@ import (
 	"vertebra/storage"
 )
 
-// The first byte of a request asks for a snapshot or for layers. A source rejects a version that it does not know, and
-// the pull retries until both nodes are upgraded.
+// The first byte of a request asks for a snapshot or for layers. A source rejects a version that it does not know.
 const snapshotVersion, layersVersion = 1, 2
 
 // kind is the type of a frame.

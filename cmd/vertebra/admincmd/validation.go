@@ -116,7 +116,7 @@ func printFaults(ctx context.Context, o *adminapi.Operator) error {
 			f.Last.UTC().Format(time.RFC3339), f.Field)
 	}
 	if len(report.Missing) > 0 {
-		fmt.Fprintf(o.Stderr, "not counted, because unreachable or not upgraded: %s\n", strings.Join(report.Missing, ", "))
+		fmt.Fprintf(o.Stderr, "not counted, because unreachable: %s\n", strings.Join(report.Missing, ", "))
 	}
 	return table.Flush()
 }

@@ -71,7 +71,7 @@ func slowText(report slowlog.Report) string {
 		fmt.Fprintf(&b, "none found since %s\n", report.Since.UTC().Format(time.DateTime))
 	}
 	if len(report.Missing) > 0 {
-		fmt.Fprintf(&b, "not searched, because unreachable or not upgraded: %s\n", strings.Join(report.Missing, ", "))
+		fmt.Fprintf(&b, "not searched, because unreachable: %s\n", strings.Join(report.Missing, ", "))
 	}
 	return strings.TrimSpace(b.String())
 }

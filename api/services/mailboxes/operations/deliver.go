@@ -54,7 +54,7 @@ func (s *Server) run(ctx context.Context, errand mailboxes.FollowUpTask, later f
 	if !found {
 		return errNoReader
 	}
-	if mailboxes.CheckInbox(inbox, m) != nil { // a node of 0.9 has accepted the upload
+	if mailboxes.CheckInbox(inbox, m) != nil { // a release before 0.10 stored the upload unchecked
 		return nil
 	}
 	inChunks := func(ctx context.Context, workflow string, chunks int, chunk func(int) io.Reader) (bool, error) {

@@ -128,7 +128,7 @@ test("an open command follows the cluster, and the focus stays with its node", a
 
   await sees(await dryRun({ verb: "transfer", shard: 2, to: "n3" }), "transfer-lost", "This would be rejected");
   const validation = await open(ADMIN + "/console/validation");
-  await sees(validation, "validation-partial", "Not counted, because unreachable or not upgraded: n3");
+  await sees(validation, "validation-partial", "Not counted, because unreachable: n3");
 
   await page.setViewportSize({ width: 320, height: 850 });
   await fault("n3", "heal");
