@@ -57,15 +57,16 @@ func TestReleasedData(t *testing.T) {
 	if err != nil || len(files) < len(versions.Earlier()) {
 		t.Fatalf("found only %v: %v", files, err)
 	}
-	for _, file := range files {
+	for format := 1; format <= len(files); format++ {
+		file := fmt.Sprintf("testdata/released/format-%d.zip", format)
 		t.Run(filepath.Base(file), func(t *testing.T) {
-			if file != files[len(files)-1] {
+			if format < len(files) {
 				testenv.RequireLong(t)
 			}
 			dir, rec := unpackRecording(t, file)
 			data, backup := filepath.Join(dir, "data"), filepath.Join(dir, "backup")
 			runInProcess(t, "check", "--data", data)
-			sinceFormat5 := filepath.Base(file) >= "format-5.zip"
+			sinceFormat5 := format >= 5
 			if sinceFormat5 {
 				checkCompressed(t, data, record.PrescriptionDocuments, record.Summaries)
 			}
@@ -89,7 +90,7 @@ func TestReleasedData(t *testing.T) {
 			}
 			stop()
 			runInProcess(t, "check", "--data", data)
-			if filepath.Base(file) != "format-1.zip" { // the first release had no backups
+			if format > 1 { // the first release had no backups
 				restored := t.TempDir()
 				runInProcess(t, "backup", "verify", backup)
 				runInProcess(t, "backup", "restore", backup, "--data", restored, "--node-id", "n1", "--dc", "dc1")
@@ -125,10 +126,10 @@ var correctedValues = regexp.MustCompile(strings.Join([]string{
 	`format-[12].zip //summary-care-record/\S+ body\S+meta.lastUpdated$`,
 	`format-4.zip //directory-of-services/\S+ body.entry.\d+.fullUrl$`,
 	// Mailbox responses have only the national names.
-	`//messageexchange/\w+ body.mailboxID$`,
-	`//messageexchange/(endpointlookup|workflowsearch)/\S+ body.(queryID|results.\d+.(endpointType|address|description))$`,
-	`//messageexchange/\w+/outbox/tracking\S+ body.((message|local|workflow|partner)ID|filename)$`,
-	`//messageexchange/\w+/outbox/tracking\S+ body.(recipientOdsCode|recipientBillingEntity|isCompressed)$`,
+	`format-[1-9].zip //messageexchange/\w+ body.mailboxID$`,
+	`format-[1-9].zip //messageexchange/(endpointlookup|workflowsearch)/\S+ body.(queryID|results.\d+.(endpointType|address|description))$`,
+	`format-[1-9].zip //messageexchange/\w+/outbox/tracking\S+ body.((message|local|workflow|partner)ID|filename)$`,
+	`format-[1-9].zip //messageexchange/\w+/outbox/tracking\S+ body.(recipientOdsCode|recipientBillingEntity|isCompressed)$`,
 }, "|"))
 
 func unpackRecording(t *testing.T, file string) (dir string, rec recording) {
