@@ -364,31 +364,17 @@ func (r livedInRead) send(ctx context.Context, api, admin *client.Client) (map[s
 	return values, nil
 }
 
-// normaliseValues removes what is new in each response. It converts times to UTC, because release 0.4 did not use the
-// British offset in the first hour of a summer's day.
+// normaliseValues removes what is new in each response.
 func normaliseValues(values map[string]string) {
 	isBundle := values["body.resourceType"] == "Bundle"
-	for key, value := range values {
+	for key := range values {
 		entry, isURL := strings.CutSuffix(key, ".fullUrl")
 		isOutcomeURL := isURL && values[entry+".search.mode"] == "outcome"
-		at, err := time.Parse(time.RFC3339, value)
-		switch {
-		case isOutcomeURL, isBundle && freshValues.MatchString(key):
+		isFresh := isBundle && freshValues.MatchString(key)
+		if isOutcomeURL || isFresh {
 			delete(values, key)
-		case err == nil:
-			values[key] = at.UTC().Format(time.RFC3339Nano)
 		}
 	}
-}
-
-// isCorrected reports whether this release has changed a value on purpose. In the whole record, a supply names the
-// supplied product instead of the ordered one, and a cancelled item has its reason.
-func (r livedInRead) isCorrected(key string) bool {
-	entry, field, _ := strings.Cut(key, ".resource.")
-	field, _, _ = strings.Cut(field, ".")
-	corrected := []string{"MedicationDispense.medicationCodeableConcept", "MedicationRequest.statusReason"}
-	return strings.HasSuffix(r.Path, "$everything") &&
-		slices.Contains(corrected, r.want[entry+".resource.resourceType"]+"."+field)
 }
 
 // check repeats the request, and returns an error unless the response is that of the previous release.
@@ -399,12 +385,12 @@ func (r livedInRead) check(ctx context.Context, api, admin *client.Client) error
 	}
 	var differences []string
 	for key, want := range r.want {
-		if got[key] != want && !r.isCorrected(key) {
+		if got[key] != want {
 			differences = append(differences, fmt.Sprintf("%s is %.100q, want %.100q", key, got[key], want))
 		}
 	}
 	for key, value := range got {
-		if _, known := r.want[key]; !known && !r.isCorrected(key) {
+		if _, known := r.want[key]; !known {
 			differences = append(differences, fmt.Sprintf("%s is %.100q, want none", key, value))
 		}
 	}
