@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"context"
+	cryptorand "crypto/rand"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -17,8 +18,10 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/api/services/demographics"
 	"vertebra/bench/call"
 	"vertebra/bench/prescribing"
 	"vertebra/bench/workloads"
@@ -143,12 +146,18 @@ const servedWithin = 3 * time.Minute
 // until retries an operation on random machines until it succeeds. If it still fails long after the cluster has healed,
 // until records a finding and reports false.
 func (c *client) until(what string, try func(*machine) error) bool {
+	const longestPause = 3 * time.Second
 	var healed time.Duration
-	for pause := 50 * time.Millisecond; ; pause = min(2*pause, 3*time.Second) {
+	logged := false
+	for pause := 50 * time.Millisecond; ; pause = min(2*pause, longestPause) {
 		c.last = oneOf(c.rng, c.w.machines...)
 		err := try(c.last)
 		if err == nil {
 			return true
+		}
+		if pause == longestPause && !logged {
+			c.w.logf("%s: %s keeps failing, last at %s: %.400v", c.name, what, c.last.name, err)
+			logged = true
 		}
 		if healed == 0 && isClosed(c.w.healed) {
 			healed = c.w.bus.Now()
@@ -277,6 +286,12 @@ const (
 	firstExtracted  = 8800
 	firstOptedOut   = 9000
 )
+
+// allocateNumber returns the NHS number for a patient whom a node creates. It lies above the ranges of all workloads,
+// because a load is rejected if its number already belongs to another person.
+func allocateNumber() (fhir.Number, error) {
+	return demographics.Allocate(cryptorand.Reader, demographics.NumberRange{First: 999_500_000, Last: 999_999_999})
+}
 
 func (p patient) number() string { return prescribing.Number(p.Place) }
 

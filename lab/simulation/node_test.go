@@ -103,7 +103,7 @@ func (m *machine) serve(ctx context.Context, node *cluster.Node, services *api.N
 	defer accesses.Close()
 	e, err := services.Open(api.Config{
 		Cluster: over, Access: access.Gateway{}, Random: rand.Reader, Log: log, Audit: accesses,
-		Numbers:  api.Numbers(rand.Reader, true),
+		Numbers:  allocateNumber,
 		CoreWait: func() time.Duration { return 0 }, // the simulated machine has cores of its own
 	})
 	if err != nil {
