@@ -2,6 +2,7 @@ package control
 
 import (
 	"fmt"
+	"slices"
 	"sync/atomic"
 
 	"vertebra/cluster/placement"
@@ -22,8 +23,8 @@ type releaseGate struct {
 	fatal    *fatalError
 	supports int // Config.Knows
 
-	// version is the cluster version as the nodes have registered it, or 0 if unknown. Unlike ClusterState.Version, it
-	// can be below versions.Oldest. It never falls, even if the replica is rebuilt from an old part of the log.
+	// version is the cluster version, or 0 if unknown. It never falls, even if the replica is rebuilt from an old part
+	// of the log.
 	version atomic.Int64
 }
 
@@ -37,22 +38,15 @@ const (
 // observe updates the gate from a state in which no mutation is half applied. It ignores the history from before this
 // node joined.
 func (g *releaseGate) observe(e *ClusterState) {
-	version, isMember := e.Version, false
-	if !e.Stored || int64(version) <= g.version.Load() {
+	if !e.Stored || int64(e.Version) <= g.version.Load() {
 		return
 	}
-	for _, n := range e.Nodes {
-		isMember = isMember || n.Server().String() == g.host.Server
-		registered, found := e.NodeVersions[n.ID]
-		if found && n.State != placement.Removed {
-			version = min(version, registered)
-		}
-	}
-	if !isMember || int64(version) <= g.version.Load() {
+	isSelf := func(n placement.Node) bool { return n.Server().String() == g.host.Server }
+	if !slices.ContainsFunc(e.Nodes, isSelf) {
 		return
 	}
-	g.version.Store(int64(version))
-	if version > g.supports {
+	g.version.Store(int64(e.Version))
+	if e.Version > g.supports {
 		g.fatal.report(fmt.Errorf("%w: install the release of the other nodes", ErrTooOld))
 	}
 	g.enforce()

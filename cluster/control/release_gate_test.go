@@ -40,9 +40,6 @@ func TestReleaseGate(t *testing.T) {
 				}
 				e.setNode(placement.Node{ID: id, State: placement.Active})
 			}
-			if e.Version < previous {
-				t.Errorf("%s: the cluster version is %d", test.name, e.Version)
-			}
 			gate.observe(e)
 		}
 		lowest, advice := gate.lowestProtocol()

@@ -100,8 +100,14 @@ func (c *Versions) register(m *record.Mutation, v record.Reader, id string) erro
 		}
 		version = min(version, limit)
 	}
-	if err := c.changeVersion(m, v, id, version); err != nil || version == c.supports {
+	if err := c.changeVersion(m, v, id, version); err != nil {
 		return err
+	}
+	if err := c.excludeSkippedReleases(m, v, id); err != nil {
+		return err
+	}
+	if version == c.supports {
+		return nil
 	}
 	return changeRecord(m, v, holdKey(id), func([]byte) ([]byte, error) {
 		return json.Marshal(versionHold{Supports: c.supports, Started: startOf(c.peers.members(), id)})

@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -51,15 +52,17 @@ func (e *ClusterState) nodesBefore(version int) string {
 	return strings.Join(older, ", ")
 }
 
-// versionOf returns the highest cluster version that all nodes support, ignoring removed ones.
+// versionOf returns the lowest version that the nodes have registered, ignoring removed ones. A node that has yet to
+// register counts as one of the previous release.
 func versionOf(nodes []placement.Node, supported map[string]int) int {
 	version := 0
 	for _, n := range nodes {
-		if known := max(supported[n.ID], versions.Oldest); n.State != placement.Removed && (version == 0 || known < version) {
-			version = known
+		registered := cmp.Or(supported[n.ID], versions.Oldest)
+		if n.State != placement.Removed && (version == 0 || registered < version) {
+			version = registered
 		}
 	}
-	return max(version, versions.Oldest)
+	return cmp.Or(version, versions.Oldest)
 }
 
 // A node's supported version is a separate record, because the oldest releases reject unknown fields in the node
@@ -94,6 +97,30 @@ func (c *Versions) changeVersion(m *record.Mutation, v record.Reader, id string,
 		}
 	}
 	return fmt.Errorf("%w: it knows version %d, the cluster writes a newer one", ErrTooOld, supported)
+}
+
+// excludeSkippedReleases adds to m that every node but self has at least version [versions.Oldest], even if it is down
+// or runs an older release.
+//
+// This build always writes the formats of that version, so no older release may return to its data. Such a release
+// stops when it sees the higher cluster version. The release gate lets m commit only if most of the control group's
+// voters run this build, so one node that is upgraded by mistake can still go back.
+func (c *Versions) excludeSkippedReleases(m *record.Mutation, v record.Reader, self string) error {
+	raise := func(old []byte) ([]byte, error) {
+		if old == nil || decodeVersion(old) >= versions.Oldest {
+			return nil, nil
+		}
+		return setVersion(versions.Oldest)(old)
+	}
+	for _, n := range c.directory.Load().Nodes {
+		if n.ID == self || n.State == placement.Removed {
+			continue
+		}
+		if err := changeRecord(m, v, versionKey(n.ID), raise); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // setVersion returns an update that sets a version record.

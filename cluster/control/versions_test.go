@@ -80,6 +80,48 @@ func TestAdmissionKeepsTheVersion(t *testing.T) {
 	}
 }
 
+// A cluster that skips a release keeps its old version, so that no backfill begins, until a node of this build
+// registers. From then on the skipped releases are too old, although the other nodes have not been upgraded.
+func TestRegistrationExcludesSkippedReleases(t *testing.T) {
+	t.Parallel()
+	const skipped = versions.Oldest - 1
+	g := alone(t)
+	others := []struct {
+		id            string
+		state         placement.State
+		before, after int
+	}{
+		{"n2", placement.Active, skipped, versions.Oldest},
+		{"n3", placement.Active, versions.Newest, versions.Newest},
+		{"n4", placement.Removed, versions.Release1, versions.Release1},
+	}
+	for _, n := range others {
+		node := func([]byte) ([]byte, error) {
+			return placement.EncodeNode(placement.Node{ID: n.id, Incarnation: "x", DataCentre: "d", State: n.state})
+		}
+		if err := g.records.set(t.Context(), versionKey(n.id), setVersion(n.before)); err != nil {
+			t.Fatal(err)
+		}
+		if err := g.records.set(t.Context(), nodeKey(n.id), node); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got := g.Directory.Version(); got != skipped {
+		t.Errorf("before the registration, the cluster version is %d, want %d", got, skipped)
+	}
+	if err := g.registration.register(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if got := g.Directory.Version(); got != versions.Oldest {
+		t.Errorf("after the registration, the cluster version is %d, want %d", got, versions.Oldest)
+	}
+	for _, n := range others {
+		if got := g.Directory.Load().NodeVersions[n.id]; got != n.after {
+			t.Errorf("%s has the version %d, want %d", n.id, got, n.after)
+		}
+	}
+}
+
 // lastOlder registers a node with the oldest version, and returns a function that upgrades it.
 func lastOlder(t *testing.T, g *Control) (upgrade func() error) {
 	t.Helper()

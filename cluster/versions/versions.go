@@ -20,13 +20,13 @@ const (
 	Release8 = 42
 	// Release9 added balancing by slots, and batch traces whose titles have another separator.
 	Release9 = 43
-	// Release10 added copies as layers, audit receipts, stored revocations, lists of patients and the pointers' inventory.
+	// Release10 added copies as layers, audit receipts, stored revocations, lists of patients and inventories.
 	Release10 = 44
 	// Release11 is the current release. Anything that a node of Release10 would misread waits for it.
 	Release11 = 45
 
-	// Oldest is the version of the previous release, the only other one that works beside this build. A lower stored
-	// version counts as this one.
+	// Oldest is the version of the previous release, the only other one that works beside this build. A node that
+	// registers raises a lower cluster version to this one.
 	Oldest = Release10
 	// Newest is the version of this build.
 	Newest = Release11

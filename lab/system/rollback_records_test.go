@@ -242,7 +242,8 @@ func (l *livedIn) historyLine(p storedPrescription) []byte {
 		messages = append(messages, map[string]any{"at": m.At, "body": json.RawMessage(l.signed(m))})
 	}
 	return resultOf(json.Marshal(map[string]any{
-		"resourceType": load.PrescriptionHistory, "id": p.ID, "nhsNumber": l.people.Number(p.patient), "messages": messages,
+		"resourceType": load.PrescriptionHistory, "id": p.ID, "nhsNumber": l.people.Number(p.patient),
+		"messages": messages,
 	})).must(l.t)
 }
 

@@ -39,6 +39,16 @@ func previousRelease(t *testing.T) string {
 	return program
 }
 
+// releaseBeforePrevious returns the program of the newest release that cannot run beside this build.
+func releaseBeforePrevious(t *testing.T) string {
+	t.Helper()
+	program := os.Getenv("VERTEBRA_BEFORE_PREVIOUS")
+	if program == "" {
+		t.Skip("VERTEBRA_BEFORE_PREVIOUS is not set; .ci/run formats sets it")
+	}
+	return program
+}
+
 // rollingCluster is three production nodes whose program can be replaced one at a time.
 type rollingCluster struct {
 	t        *testing.T
@@ -224,11 +234,7 @@ func TestRollbackOfARollingUpgrade(t *testing.T) {
 // TestSkippingAReleaseNeedsAStop starts this build beside the release before the previous one, and then beside the
 // previous one while that holds the older version. Neither works, but stopping all nodes does.
 func TestSkippingAReleaseNeedsAStop(t *testing.T) {
-	skipped := os.Getenv("VERTEBRA_BEFORE_PREVIOUS")
-	if skipped == "" {
-		t.Skip("VERTEBRA_BEFORE_PREVIOUS is not set; .ci/run formats sets it")
-	}
-	previous, current := previousRelease(t), builtBinary(t)
+	skipped, previous, current := releaseBeforePrevious(t), previousRelease(t), builtBinary(t)
 	c := startRollingCluster(t, skipped)
 	c.use(2)
 	c.checkRejected(current, "must not skip a release")
@@ -245,6 +251,39 @@ func TestSkippingAReleaseNeedsAStop(t *testing.T) {
 	c.checkRejected(skipped, "install the release of the other nodes")
 	c.replace(2, current)
 	c.await(current, "finalise", "the upgrade is finalised")
+	c.await(current, "check", ": 0 findings")
+}
+
+// TestSkippingAReleaseOnAMajorityIsFinal upgrades only two nodes during a stop. They serve, and run the backfills of the
+// skipped release, so the old one must not return: its writes would lack what those backfills add.
+func TestSkippingAReleaseOnAMajorityIsFinal(t *testing.T) {
+	const advice = "install the release of the other nodes"
+	skipped, current := releaseBeforePrevious(t), builtBinary(t)
+	c := startRollingCluster(t, skipped)
+	c.use(2)
+	for i := range c.nodes {
+		c.stop(i)
+	}
+	for i, program := range []string{current, current, skipped} {
+		c.start(i, program)
+	}
+	c.nodes[0].waitReady()
+	c.nodes[1].waitReady()
+	c.checkRejected(skipped, advice)
+	for i := range c.nodes {
+		c.stop(i)
+	}
+	for i := range 2 {
+		c.start(i, skipped)
+	}
+	for _, p := range c.nodes[:2] {
+		p.awaitExit()
+		if log := p.log.String(); !strings.Contains(log, "this build is older than the cluster: "+advice) {
+			t.Errorf("the old release exited for another reason:\n%s", log)
+		}
+	}
+	c.startAll(current)
+	c.use(2)
 	c.await(current, "check", ": 0 findings")
 }
 
