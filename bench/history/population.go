@@ -99,15 +99,15 @@ func (p Population) records(i int) lines {
 			recent = p.Span
 		}
 		for prescription, err := range patient.Prescriptions(recent) {
-			if !yield(patient.line(prescription), err) {
+			if !yield(patient.Line(prescription), err) {
 				return
 			}
 		}
 	}
 }
 
-// line returns the line that loads one of the patient's prescriptions.
-func (p *Patient) line(prescription Prescription) []byte {
+// Line returns the line that loads one of the patient's prescriptions.
+func (p *Patient) Line(prescription Prescription) []byte {
 	var messages list
 	for _, m := range prescription.Messages {
 		messages = append(messages, object{"at", m.At.Format(time.RFC3339Nano), "body", m.Body})

@@ -1,9 +1,10 @@
 package history
 
-import "time"
+import (
+	"time"
 
-// unsigned is the placeholder that prescribing.Signer replaces with the signature.
-const unsigned = "U0lHTkFUVVJF"
+	"vertebra/bench/prescribing"
+)
 
 // header returns a MessageHeader. extra holds further fields.
 func (s *site) header(event term, focus list, extra ...any) object {
@@ -148,7 +149,7 @@ func (s *script) orderMessage() object {
 		"agent", list{object{"who", requester}},
 		"signature", list{object{
 			"type", list{object{"system", "urn:iso-astm:E1762-95:2013", "code", "1.2.840.10065.1.12.1.1"}},
-			"when", gp.time(s.now), "who", requester, "data", unsigned,
+			"when", gp.time(s.now), "who", requester, "data", prescribing.SignaturePlaceholder,
 		}},
 	})
 	return gp.bundle(gp.uuid(s.rng), s.now, append(gp.entries(header, items, parties), provenance))

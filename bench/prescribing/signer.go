@@ -87,9 +87,9 @@ func ParseSigner(text []byte) (*Signer, error) {
 // ErrUnsigned means that an order is invalid and cannot be signed.
 var ErrUnsigned = errors.New("prescribing: an order cannot be signed")
 
-// signaturePlace is the placeholder for the signature in the order template. It is base64, because $prepare validates
-// the order.
-const signaturePlace = "U0lHTkFUVVJF"
+// SignaturePlaceholder is the text in an order that [Signer.Sign] replaces with the signature. It is base64, because
+// $prepare validates the order.
+const SignaturePlaceholder = "U0lHTkFUVVJF"
 
 // Sign signs the digest that $prepare returns, and inserts the signature into the order.
 func (s *Signer) Sign(order []byte, now time.Time) ([]byte, error) {
@@ -113,5 +113,5 @@ func (s *Signer) Sign(order []byte, now time.Time) ([]byte, error) {
 	signature := `<Signature xmlns="http://www.w3.org/2000/09/xmldsig#">` + string(info) +
 		`<SignatureValue>` + base64.StdEncoding.EncodeToString(value) + `</SignatureValue>` +
 		`<KeyInfo><X509Data><X509Certificate>` + s.certificate + `</X509Certificate></X509Data></KeyInfo></Signature>`
-	return bytes.Replace(order, []byte(signaturePlace), []byte(base64.StdEncoding.EncodeToString([]byte(signature))), 1), nil
+	return bytes.Replace(order, []byte(SignaturePlaceholder), []byte(base64.StdEncoding.EncodeToString([]byte(signature))), 1), nil
 }

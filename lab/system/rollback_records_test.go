@@ -2,7 +2,6 @@ package system
 
 import (
 	"context"
-	"encoding/json"
 	"flag"
 	"fmt"
 	"net/http"
@@ -19,7 +18,6 @@ import (
 	"github.com/tidwall/sjson"
 
 	"vertebra/api/client"
-	"vertebra/api/load"
 	"vertebra/bench/history"
 	"vertebra/bench/people"
 	"vertebra/bench/prescribing"
@@ -237,14 +235,12 @@ func (l *livedIn) load(program string, lines []byte) {
 
 // historyLine returns the line that loads the messages of a prescription that have arrived, each at its own time.
 func (l *livedIn) historyLine(p storedPrescription) []byte {
-	var messages []map[string]any
-	for _, m := range p.Messages[:p.sent] {
-		messages = append(messages, map[string]any{"at": m.At, "body": json.RawMessage(l.signed(m))})
+	arrived := p.Prescription
+	arrived.Messages = slices.Clone(p.Messages[:p.sent])
+	for i, m := range arrived.Messages {
+		arrived.Messages[i].Body = l.signed(m)
 	}
-	return resultOf(json.Marshal(map[string]any{
-		"resourceType": load.PrescriptionHistory, "id": p.ID, "nhsNumber": l.people.Number(p.patient),
-		"messages": messages,
-	})).must(l.t)
+	return history.New(l.people).Patient(p.patient).Line(arrived)
 }
 
 // signed returns the body of a message. It signs an order again, because no CA vouches for a generated prescriber.
@@ -253,8 +249,7 @@ func (l *livedIn) signed(m history.Message) []byte {
 		return m.Body
 	}
 	const signature = `entry.#(resource.resourceType=="Provenance").resource.signature.0.data`
-	const placeholder = "U0lHTkFUVVJF" // which Sign replaces
-	order := resultOf(sjson.SetBytes(m.Body, signature, placeholder)).must(l.t)
+	order := resultOf(sjson.SetBytes(m.Body, signature, prescribing.SignaturePlaceholder)).must(l.t)
 	return resultOf(l.signer.Sign(order, m.At)).must(l.t)
 }
 
