@@ -48,7 +48,7 @@ func TestReadsConcurrentWithApply(t *testing.T) {
 func readTwice(t *testing.T, s *Shard) {
 	at := s.AppliedIndex()
 	v, err := s.View(at - 2)
-	if errors.Is(err, ErrCollected) {
+	if errors.Is(err, record.ErrCollected) {
 		return
 	}
 	if err != nil {

@@ -116,7 +116,7 @@ func TestViewOutlivesCollection(t *testing.T) {
 		if after := readAll(t, v); !reflect.DeepEqual(after, before) {
 			t.Fatalf("the view saw %v, sees %v", before, after)
 		}
-		if _, err := r.shard.View(3); !isError(err, ErrCollected) {
+		if _, err := r.shard.View(3); !isError(err, record.ErrCollected) {
 			t.Fatalf("a view below the floor: %v", err)
 		}
 	}

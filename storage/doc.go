@@ -11,7 +11,7 @@
 //     loss it reflects some entry at or after DurableIndex, and the caller replays the rest.
 //   - Changes to a Log are durable when Append, DeleteRange or SetStable returns.
 //   - Records are versioned by log index. A [View] sees the newest version of each record at or below its index,
-//     regardless of later entries. Opening a view below the garbage collection floor fails with [ErrCollected].
+//     regardless of later entries. Opening a view below the garbage collection floor fails with [record.ErrCollected].
 //   - A [Snapshot] holds a shard's records at its applied index, and [Layers] hold the tables in which they are stored.
 //     An [Importer] verifies the parts of either and installs them atomically. DropShard removes a replica together
 //     with its log and vote.

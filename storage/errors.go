@@ -9,15 +9,10 @@ import (
 
 // Errors returned by this package. They may be wrapped with context, but never with an unredacted subject.
 var (
-	// ErrCollected indicates that a view's index is below the garbage collection floor. Retry at a higher index.
-	ErrCollected = errors.New("storage: below the collection floor")
 	// ErrNotApplied indicates that a view's index is above the replica's applied index.
 	ErrNotApplied = errors.New("storage: above the applied index")
 	// ErrOutOfOrder indicates that Apply was given an entry at or below the applied index.
 	ErrOutOfOrder = errors.New("storage: entry out of log order")
-	// ErrMisplaced indicates a key outside the shard's slots or in a table reserved for this package. It can only
-	// result from a bug in the proposer, so it stops Apply.
-	ErrMisplaced = errors.New("storage: key does not belong to the shard")
 	// ErrShardRange indicates that the shard exists with different slots, or that its slots overlap another shard's.
 	ErrShardRange = errors.New("storage: slots of the shard do not fit")
 	// ErrBeforeSplit indicates that a snapshot predates a split that the replica has already applied. It wraps
@@ -50,5 +45,5 @@ var (
 )
 
 func misplaced(k record.Key) error {
-	return fmt.Errorf("%w: slot %d, table %d", ErrMisplaced, k.Slot(), k.Table)
+	return fmt.Errorf("%w: slot %d, table %d", record.ErrMisplaced, k.Slot(), k.Table)
 }

@@ -163,14 +163,14 @@ func TestApplyStopsAtMisplacedKeys(t *testing.T) {
 			r := openReplica(t, NewCrashableMemFS())
 			defer r.close(t)
 			m := record.Mutation{Subject: "9000000009", Writes: []record.Write{{Key: k, Version: 1}}}
-			if err := r.shard.CheckMutation(&m); !errors.Is(err, ErrMisplaced) {
+			if err := r.shard.CheckMutation(&m); !errors.Is(err, record.ErrMisplaced) {
 				t.Fatalf("accepted: %v", err)
 			}
 			bad := []record.Command{{Kind: record.KindMutation, Mutation: m}}
-			if _, err := r.shard.Apply(1, 1, bad); !errors.Is(err, ErrMisplaced) {
+			if _, err := r.shard.Apply(1, 1, bad); !errors.Is(err, record.ErrMisplaced) {
 				t.Fatalf("applied: %v", err)
 			}
-			if _, err := r.shard.Apply(2, 1, nil); !errors.Is(err, ErrMisplaced) {
+			if _, err := r.shard.Apply(2, 1, nil); !errors.Is(err, record.ErrMisplaced) {
 				t.Fatalf("went on: %v", err)
 			}
 			if r.shard.AppliedIndex() != 0 {

@@ -294,7 +294,7 @@ func TestImportOverOpenShard(t *testing.T) {
 		t.Fatalf("the view saw %v, sees %v", before, after)
 	}
 	v.Close()
-	if _, err := to.shard.View(6); !errors.Is(err, ErrCollected) {
+	if _, err := to.shard.View(6); !errors.Is(err, record.ErrCollected) {
 		t.Fatalf("a view below the floor: %v", err)
 	}
 	for q, err := range to.shard.Queue(0, 99) {

@@ -85,7 +85,7 @@ func TestLazyView(t *testing.T) {
 	}{
 		"nothing":    {func(*replica) error { return nil }, nil, nil},
 		"a write":    {func(r *replica) error { return applied(r, 3, putOf("91", 2)) }, nil, nil},
-		"collection": {func(r *replica) error { return applied(r, 3, record.Command{Kind: record.KindCollect, Floor: 3}) }, nil, ErrCollected},
+		"collection": {func(r *replica) error { return applied(r, 3, record.Command{Kind: record.KindCollect, Floor: 3}) }, nil, record.ErrCollected},
 		"dropped":    {func(r *replica) error { return r.store.DropShard(1) }, ErrDropped, ErrDropped},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -167,7 +167,8 @@ func (s *Shard) Local(name string) ([]byte, error) {
 	return append(make([]byte, 0, len(value)), value...), nil
 }
 
-// CheckMutation returns [ErrMisplaced] if any key in m is outside the shard's slots or in a table reserved for this package.
+// CheckMutation returns [record.ErrMisplaced] if any key in m is outside the shard's slots or in a table reserved for
+// this package.
 // Such a mutation can stop Apply permanently, so call CheckMutation before proposing.
 func (s *Shard) CheckMutation(m *record.Mutation) error { return s.Bounds().accepts(m) }
 

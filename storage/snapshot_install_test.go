@@ -187,7 +187,7 @@ func TestNothingReadsHalfAShard(t *testing.T) {
 		if ingested++; ingested == 1 { // as if the view's goroutine then paused until the end
 			must(t, lazy.own.open(shard.store))
 		}
-		if _, err := shard.View(at); !errors.Is(err, ErrCollected) {
+		if _, err := shard.View(at); !errors.Is(err, record.ErrCollected) {
 			t.Errorf("a view during the installation: %v", err)
 		}
 		if _, err := shard.Snapshot(); !errors.Is(err, ErrNotApplied) {
@@ -203,7 +203,7 @@ func TestNothingReadsHalfAShard(t *testing.T) {
 	}
 	r.disk.watch.Store(&watch)
 	must(t, r.commit())
-	if err := lazy.checkOpened(); !errors.Is(err, ErrCollected) || ingested == 0 {
+	if err := lazy.checkOpened(); !errors.Is(err, record.ErrCollected) || ingested == 0 {
 		t.Errorf("a view whose iterator was created during the installation: %v", err)
 	}
 	if got, err := old.Checksum(0, record.Slots-1); err != nil || got != want {

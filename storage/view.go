@@ -31,7 +31,7 @@ type View struct {
 }
 
 // View opens a view of the shard at a log index. The caller must close it. View returns [ErrNotApplied] if the index
-// has not been applied, [ErrCollected] if it is below the floor, [ErrDropped] if the shard has been removed, and
+// has not been applied, [record.ErrCollected] if it is below the floor, [ErrDropped] if the shard has been removed, and
 // [ErrClosed] if the store is closed.
 //
 // A view reads through one pebble iterator and its clones, so it is unaffected by concurrent garbage collection or a
@@ -53,7 +53,7 @@ func (s *Shard) View(at uint64) (*View, error) {
 }
 
 // LazyView is like View but is optimised for reads that hit the record cache. It defers creating the iterator, which
-// is half the cost of a view, until a read needs it. That read may therefore return [ErrDropped] or [ErrCollected].
+// is half the cost of a view, until a read needs it. That read may therefore return [ErrDropped] or [record.ErrCollected].
 func (s *Shard) LazyView(at uint64) (*View, error) {
 	if applied := s.applied.Load(); at > applied {
 		return nil, fmt.Errorf("%w: %d, applied %d", ErrNotApplied, at, applied)
@@ -91,10 +91,10 @@ func (s *Shard) checkReadable(at, installs uint64) error {
 		return fmt.Errorf("%w: shard %d", ErrDropped, s.id)
 	}
 	if floor := s.floor.Load(); at < floor {
-		return fmt.Errorf("%w: %d, floor %d", ErrCollected, at, floor)
+		return fmt.Errorf("%w: %d, floor %d", record.ErrCollected, at, floor)
 	}
 	if s.installedSince(installs) {
-		return fmt.Errorf("%w: shard %d was replaced", ErrCollected, s.id)
+		return fmt.Errorf("%w: shard %d was replaced", record.ErrCollected, s.id)
 	}
 	return nil
 }

@@ -7,7 +7,7 @@ import (
 
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
-	"vertebra/storage"
+	"vertebra/storage/record"
 )
 
 // replicaChecksums implements checksumSource with the node's own replicas and with RPCs to its peers.
@@ -47,7 +47,7 @@ func (c replicaChecksums) local(ctx context.Context, req checksumRequest) (check
 		return checksumResponse{}, shard.Retry(shard.ErrUnavailable, time.Second)
 	}
 	view, err := r.State.View(req.At)
-	if errors.Is(err, storage.ErrCollected) {
+	if errors.Is(err, record.ErrCollected) {
 		return checksumResponse{Collected: true}, nil
 	}
 	if err != nil {

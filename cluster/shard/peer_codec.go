@@ -5,7 +5,6 @@ import (
 	"errors"
 	"time"
 
-	"vertebra/storage"
 	"vertebra/storage/record"
 )
 
@@ -47,9 +46,9 @@ var statusErrors = []struct {
 	{StatusNotLeader, ErrNotLeader},
 	{statusStale, ErrStale},
 	{statusBadPosition, ErrBadPosition},
-	{statusMisplaced, storage.ErrMisplaced},
+	{statusMisplaced, record.ErrMisplaced},
 	{statusTooBroad, ErrTooBroad},
-	{statusCollected, storage.ErrCollected},
+	{statusCollected, record.ErrCollected},
 	{statusNoReplica, ErrNoReplica},
 	{statusReadOnly, ErrReadOnly},
 	{statusMoved, ErrMoved},

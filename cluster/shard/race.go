@@ -11,7 +11,7 @@ import (
 	"vertebra/cluster/background"
 	"vertebra/cluster/shard/detour"
 	"vertebra/cluster/shard/readtrace"
-	"vertebra/storage"
+	"vertebra/storage/record"
 )
 
 const (
@@ -381,7 +381,7 @@ func isFinal(err error, local, repeated bool) bool {
 	switch {
 	case errors.Is(err, ErrMoved), errors.Is(err, errIndexRebuilding):
 		return true
-	case errors.Is(err, storage.ErrCollected), errors.Is(err, ErrUnknownQuery):
+	case errors.Is(err, record.ErrCollected), errors.Is(err, ErrUnknownQuery):
 		return repeated // a newly copied replica lacks versions that the others still have
 	case local:
 		return !errors.Is(err, ErrNoReplica) && !errors.Is(err, ErrUnavailable)

@@ -18,7 +18,6 @@ import (
 	"vertebra/cluster/shard/readtrace"
 	"vertebra/consensus/pacing"
 	"vertebra/index"
-	"vertebra/storage"
 	"vertebra/storage/record"
 )
 
@@ -104,7 +103,7 @@ func TestRaceEnds(t *testing.T) {
 		{"all time out", true, ConfirmTimeout, remoteReadTimeout, ErrUnavailable, ErrUnavailable},
 		{"a long search", true, 8 * time.Second, 8 * time.Second, nil, nil},
 		{"a broad search", true, 0, 0, ErrTooBroad, ErrTooBroad},
-		{"collected everywhere", false, 0, detour.MinDelay, storage.ErrCollected, storage.ErrCollected},
+		{"collected everywhere", false, 0, detour.MinDelay, record.ErrCollected, record.ErrCollected},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var calls atomic.Int64

@@ -191,7 +191,7 @@ func (r *RemoteRead) ask(what byte, key record.Key, skip int) (bundle, error) {
 		}
 		return r.ask(what, key, skip)
 	}
-	if errors.Is(err, storage.ErrCollected) {
+	if errors.Is(err, record.ErrCollected) {
 		err = Retry(ErrUnavailable, time.Second) // a retry opens a fresh view
 	}
 	if err != nil {

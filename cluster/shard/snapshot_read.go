@@ -80,7 +80,7 @@ func (s *Shard) stateAt(ctx context.Context, at uint64, slot record.Slot) (*stor
 // fromMoment translates an error from a snapshot read for the caller.
 func fromMoment(err error) error {
 	switch {
-	case errors.Is(err, storage.ErrCollected):
+	case errors.Is(err, record.ErrCollected):
 		return record.ErrMomentGone
 	case errors.Is(err, storage.ErrClosed):
 		return ErrClosed

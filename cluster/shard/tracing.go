@@ -153,7 +153,7 @@ var failures = []struct {
 	{ErrNoReplica, "not_held"},
 	{ErrPeerCodec, "malformed"},
 	{record.ErrTooLarge, "too_large"},
-	{storage.ErrMisplaced, "misplaced"},
+	{record.ErrMisplaced, "misplaced"},
 	{transfer.ErrNoShard, "not_held"},
 	{transport.ErrPeerDown, "peer_down"},
 	{transport.ErrPeerBusy, "peer_busy"},

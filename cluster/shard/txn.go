@@ -333,7 +333,7 @@ func (d *Txn) proposalResult() (TxnResult, error) {
 	switch {
 	case err == nil && result.Conflict != nil:
 		return TxnResult{}, ErrRetryTxn
-	case errors.Is(err, storage.ErrMisplaced) && d.spread:
+	case errors.Is(err, record.ErrMisplaced) && d.spread:
 		return TxnResult{}, ErrRetryTxn // a split has since moved one of the other slots
 	case err != nil:
 		return TxnResult{}, err

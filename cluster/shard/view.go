@@ -74,7 +74,7 @@ func (v *View) Get(key record.Key) (record.Record, bool, error) {
 // readError translates a read error. The state is opened lazily ([storage.Shard.LazyView]), so the replica can be dropped
 // or replaced before the first read. That is reported as a retryable error.
 func (v *View) readError(err error) error {
-	if errors.Is(err, storage.ErrDropped) || errors.Is(err, storage.ErrCollected) {
+	if errors.Is(err, storage.ErrDropped) || errors.Is(err, record.ErrCollected) {
 		v.late = true
 		return Retry(ErrUnavailable, time.Second)
 	}

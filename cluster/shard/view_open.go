@@ -275,7 +275,7 @@ func (r *Replica) openVisible(ctx context.Context, open func(at uint64) (*storag
 		if errors.Is(err, storage.ErrClosed) {
 			return nil, LogPosition{}, ErrClosed
 		}
-		if !errors.Is(err, storage.ErrCollected) {
+		if !errors.Is(err, record.ErrCollected) {
 			return nil, LogPosition{}, err
 		}
 		r.noteCentres(ctx, readtrace.Conflict, "") // the collection may not be visible anywhere yet

@@ -393,7 +393,7 @@ func (x *Indexer) feedBatch(r *Replica, to uint64) (more bool, err error) {
 		u := index.Update{Slot: uint16(queued.Key.Slot()), ID: candidates.DocumentID(queued.Key), Profile: profile.Number, Document: queued.Document}
 		u.SameTerms = queued.SameTerms
 		if made != nil && view == nil {
-			if view, err = r.State.View(r.Visible()); errors.Is(err, storage.ErrCollected) {
+			if view, err = r.State.View(r.Visible()); errors.Is(err, record.ErrCollected) {
 				return false, nil // the visible index is about to advance and wake the loop
 			} else if err != nil {
 				return false, err

@@ -9,6 +9,7 @@ import (
 	"vertebra/cluster/background"
 	"vertebra/index"
 	"vertebra/storage"
+	"vertebra/storage/record"
 )
 
 const (
@@ -85,7 +86,7 @@ func (x *Indexer) beginStep(r *Replica) (_ *walk, lanes []*lane, err error) {
 			for _, l := range lanes {
 				l.view.Close()
 			}
-			if errors.Is(err, storage.ErrCollected) {
+			if errors.Is(err, record.ErrCollected) {
 				return nil, nil, nil // the visible index is about to advance and wake the loop
 			}
 			return nil, nil, err
