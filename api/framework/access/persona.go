@@ -107,7 +107,8 @@ func plainPersona(persona string) (Caller, bool) {
 		return worker("R8010"), true
 	case "user:backoffice":
 		caller := worker(BackOfficeRole, "recall:read", "identity:merge", "identity:unmerge", "identity:restrict",
-			"identity:invalidate", "identity:new-identity", "identity:not-duplicate", "identity:review", "identity:link")
+			"identity:invalidate", "identity:new-identity", "identity:not-duplicate", "identity:unlink", "identity:review",
+			"identity:link")
 		caller.Organisation = "X26"
 		return caller, true
 	case "app:recall":

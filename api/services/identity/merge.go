@@ -52,6 +52,9 @@ func (p *planner) merge(ctx context.Context) error {
 		return rest.BusinessRule(fmt.Sprintf("A patient can have at most %d NHS numbers, in chains of at most %d merges",
 			people.MaxMerged, people.MaxHops-2))
 	}
+	if source.differsFrom(target) {
+		p.warnings = append(p.warnings, "The back office has recorded that these are two people")
+	}
 	p.compare(source[0], target[0])
 	if result != nil { // FHIR's form has the target's ID and identifiers, which do not change
 		if id := result.Get("id").Str(); id != "" && id != string(op.Other) {
@@ -83,9 +86,6 @@ func (p person) depth() (longest int) {
 
 // compare notes what a preview says about the two records of a merge. It compares only what the caller may see.
 func (p *planner) compare(source, target number) {
-	if slices.Contains(source.notDuplicate, target.Number) {
-		p.warnings = append(p.warnings, "The back office has recorded that these are two people")
-	}
 	if p.op.Security != target.Security {
 		p.warnings = append(p.warnings, "The target takes the source's restriction")
 	}

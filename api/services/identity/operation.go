@@ -23,6 +23,7 @@ const (
 	kindInvalidate   = "invalidate"
 	kindNewIdentity  = "new-identity"
 	kindNotDuplicate = "not-duplicate"
+	kindUnlink       = "unlink"
 	kindReview       = "review"
 	kindErase        = "erase"
 )
@@ -52,6 +53,8 @@ type operation struct {
 	// Practices lists the organisations that receive a notice.
 	Practices []string  `json:"practices,omitempty"`
 	Verdicts  []verdict `json:"verdicts,omitempty"`
+	// Relative lists all numbers of the patient whom an unlink removes from the related persons.
+	Relative []fhir.Number `json:"relative,omitempty"`
 	// Cause is the kind of a new identity, Secret derives the IDs of its copies, and New is its NHS number.
 	Cause  string      `json:"cause,omitempty"`
 	Secret []byte      `json:"secret,omitempty"`
@@ -170,7 +173,7 @@ func (p procedure) advance(ctx context.Context) error {
 	if at < 0 || p.op.Rejection != nil {
 		err := p.unlockAll(ctx)
 		p.op.Finished, p.op.Done = true, nil
-		p.op.Secret, p.op.Details, p.op.OtherDetails, p.op.Verdicts = nil, nil, nil, nil
+		p.op.Secret, p.op.Details, p.op.OtherDetails, p.op.Verdicts, p.op.Relative = nil, nil, nil, nil, nil
 		return err
 	}
 	next := steps[at]
@@ -209,6 +212,8 @@ func (p procedure) steps() []step {
 		return p.newIdentitySteps()
 	case kindNotDuplicate:
 		return p.notDuplicateSteps()
+	case kindUnlink:
+		return p.unlinkSteps()
 	case kindErase:
 		return p.eraseSteps()
 	}

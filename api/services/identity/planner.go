@@ -54,6 +54,15 @@ func (p person) has(n fhir.Number) bool {
 	return slices.ContainsFunc(p, func(own number) bool { return own.Number == n })
 }
 
+// differsFrom reports whether the back office has recorded that any number of p and any number of other belong to two
+// people. It reads the notes of both, because an erasure deletes those of one.
+func (p person) differsFrom(other person) bool {
+	names := func(a, b person) bool {
+		return slices.ContainsFunc(a, func(n number) bool { return slices.ContainsFunc(n.notDuplicate, b.has) })
+	}
+	return names(p, other) || names(other, p)
+}
+
 // strictest returns the strictest confidentiality of the numbers. That of an erased one protects no patient.
 func (p person) strictest() (s people.Security) {
 	for _, n := range p {
@@ -157,9 +166,6 @@ const maxCounted = 1000
 
 // preview returns the response that describes a planned operation.
 func (p *planner) preview(ctx context.Context, c service.Call) (fhir.Response, error) {
-	if p.op.Kind == kindNotDuplicate && p.areTwoPeople() {
-		p.warnings = append(p.warnings, "The back office has already recorded that these are two people")
-	}
 	all := []*fhir.Value{
 		outcome("This is a preview, and nothing has changed", p.warnings...), parameter("status", "valueCode", "preview"),
 	}

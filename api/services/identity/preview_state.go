@@ -3,7 +3,6 @@ package identity
 import (
 	"crypto/sha256"
 	"fmt"
-	"slices"
 
 	"vertebra/api/framework/rest"
 )
@@ -28,11 +27,4 @@ func (p *planner) requireState(previewed string) error {
 		return nil
 	}
 	return rest.Error(412, "conflict", "A record has changed since the preview: request a new preview")
-}
-
-// areTwoPeople reports whether the back office has recorded that the operation's two numbers are different people.
-func (p *planner) areTwoPeople() bool {
-	return slices.ContainsFunc(p.seen, func(n number) bool {
-		return n.Number == p.op.Number && slices.Contains(n.notDuplicate, p.op.Other)
-	})
 }

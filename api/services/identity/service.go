@@ -124,7 +124,7 @@ func permissions() service.Access {
 	for _, p := range [...]struct{ operation, scope string }{
 		{"MergePatients", "merge"}, {"UnmergePatient", "unmerge"}, {"RestrictPatient", "restrict"},
 		{"InvalidatePatient", "invalidate"}, {"GiveNewIdentity", "new-identity"}, {"MarkNotDuplicate", "not-duplicate"},
-		{"ListReviewItems", "review"}, {"ReviewItems", "review"}, {"FindIdentityLink", "link"},
+		{"UnlinkPatient", "unlink"}, {"ListReviewItems", "review"}, {"ReviewItems", "review"}, {"FindIdentityLink", "link"},
 	} {
 		all = append(all, "identity:"+p.scope)
 		policy = append(policy, access.Rule{Operation: p.operation, Worker: access.Open, Scopes: []string{"identity:" + p.scope}})
@@ -166,6 +166,11 @@ func (s *server) GiveNewIdentity(ctx context.Context, r *vertebrav1.IdentityRequ
 // MarkNotDuplicate implements vertebrav1.IdentityServer.
 func (s *server) MarkNotDuplicate(ctx context.Context, r *vertebrav1.IdentityRequest) (*httpbody.HttpBody, error) {
 	return s.change(ctx, "MarkNotDuplicate", r, (*planner).notDuplicate)
+}
+
+// UnlinkPatient implements vertebrav1.IdentityServer.
+func (s *server) UnlinkPatient(ctx context.Context, r *vertebrav1.IdentityRequest) (*httpbody.HttpBody, error) {
+	return s.change(ctx, "UnlinkPatient", r, (*planner).unlink)
 }
 
 // ReviewItems implements vertebrav1.IdentityServer.

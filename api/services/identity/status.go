@@ -99,8 +99,14 @@ func (p *planner) notDuplicate(ctx context.Context) error {
 		return rest.BusinessRule("Both NHS numbers belong to one patient: unmerge them instead")
 	}
 	second, err := p.readValid(ctx, other, "other-patient")
+	if err != nil {
+		return err
+	}
 	p.op.Kind, p.op.Number, p.op.Other = kindNotDuplicate, first.survivor().Number, second.survivor().Number
-	return err
+	if first.differsFrom(second) {
+		p.warnings = append(p.warnings, "The back office has already recorded that these are two people")
+	}
+	return nil
 }
 
 func (p procedure) notDuplicateSteps() []step {

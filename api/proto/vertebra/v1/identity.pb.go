@@ -74,14 +74,16 @@ const file_vertebra_v1_identity_proto_rawDesc = "" +
 	"\n" +
 	"\x1avertebra/v1/identity.proto\x12\vvertebra.v1\x1a\x1cgoogle/api/annotations.proto\x1a\x19google/api/httpbody.proto\x1a\x1cvertebra/v1/registries.proto\";\n" +
 	"\x0fIdentityRequest\x12(\n" +
-	"\x04body\x18\x01 \x01(\v2\x14.google.api.HttpBodyR\x04body2\xdb\t\n" +
+	"\x04body\x18\x01 \x01(\v2\x14.google.api.HttpBodyR\x04body2\xd1\n" +
+	"\n" +
 	"\bIdentity\x12s\n" +
 	"\rMergePatients\x12\x1c.vertebra.v1.IdentityRequest\x1a\x14.google.api.HttpBody\".\x82\xd3\xe4\x93\x02(:\x04body\" /identity/FHIR/R4/Patient/$merge\x12v\n" +
 	"\x0eUnmergePatient\x12\x1c.vertebra.v1.IdentityRequest\x1a\x14.google.api.HttpBody\"0\x82\xd3\xe4\x93\x02*:\x04body\"\"/identity/FHIR/R4/Patient/$unmerge\x12x\n" +
 	"\x0fRestrictPatient\x12\x1c.vertebra.v1.IdentityRequest\x1a\x14.google.api.HttpBody\"1\x82\xd3\xe4\x93\x02+:\x04body\"#/identity/FHIR/R4/Patient/$restrict\x12|\n" +
 	"\x11InvalidatePatient\x12\x1c.vertebra.v1.IdentityRequest\x1a\x14.google.api.HttpBody\"3\x82\xd3\xe4\x93\x02-:\x04body\"%/identity/FHIR/R4/Patient/$invalidate\x12|\n" +
 	"\x0fGiveNewIdentity\x12\x1c.vertebra.v1.IdentityRequest\x1a\x14.google.api.HttpBody\"5\x82\xd3\xe4\x93\x02/:\x04body\"'/identity/FHIR/R4/Patient/$new-identity\x12~\n" +
-	"\x10MarkNotDuplicate\x12\x1c.vertebra.v1.IdentityRequest\x1a\x14.google.api.HttpBody\"6\x82\xd3\xe4\x93\x020:\x04body\"(/identity/FHIR/R4/Patient/$not-duplicate\x12{\n" +
+	"\x10MarkNotDuplicate\x12\x1c.vertebra.v1.IdentityRequest\x1a\x14.google.api.HttpBody\"6\x82\xd3\xe4\x93\x020:\x04body\"(/identity/FHIR/R4/Patient/$not-duplicate\x12t\n" +
+	"\rUnlinkPatient\x12\x1c.vertebra.v1.IdentityRequest\x1a\x14.google.api.HttpBody\"/\x82\xd3\xe4\x93\x02):\x04body\"!/identity/FHIR/R4/Patient/$unlink\x12{\n" +
 	"\x0fListReviewItems\x12\x1c.vertebra.v1.IdentityRequest\x1a\x14.google.api.HttpBody\"4\x82\xd3\xe4\x93\x02.:\x04body\"&/identity/FHIR/R4/Patient/$review-list\x12r\n" +
 	"\vReviewItems\x12\x1c.vertebra.v1.IdentityRequest\x1a\x14.google.api.HttpBody\"/\x82\xd3\xe4\x93\x02):\x04body\"!/identity/FHIR/R4/Patient/$review\x12~\n" +
 	"\x10FindIdentityLink\x12\x1c.vertebra.v1.IdentityRequest\x1a\x14.google.api.HttpBody\"6\x82\xd3\xe4\x93\x020:\x04body\"(/identity/FHIR/R4/Patient/$identity-link\x12{\n" +
@@ -113,22 +115,24 @@ var file_vertebra_v1_identity_proto_depIdxs = []int32{
 	0,  // 4: vertebra.v1.Identity.InvalidatePatient:input_type -> vertebra.v1.IdentityRequest
 	0,  // 5: vertebra.v1.Identity.GiveNewIdentity:input_type -> vertebra.v1.IdentityRequest
 	0,  // 6: vertebra.v1.Identity.MarkNotDuplicate:input_type -> vertebra.v1.IdentityRequest
-	0,  // 7: vertebra.v1.Identity.ListReviewItems:input_type -> vertebra.v1.IdentityRequest
-	0,  // 8: vertebra.v1.Identity.ReviewItems:input_type -> vertebra.v1.IdentityRequest
-	0,  // 9: vertebra.v1.Identity.FindIdentityLink:input_type -> vertebra.v1.IdentityRequest
-	2,  // 10: vertebra.v1.Identity.ReadIdentityOperation:input_type -> vertebra.v1.ReadResourceRequest
-	1,  // 11: vertebra.v1.Identity.MergePatients:output_type -> google.api.HttpBody
-	1,  // 12: vertebra.v1.Identity.UnmergePatient:output_type -> google.api.HttpBody
-	1,  // 13: vertebra.v1.Identity.RestrictPatient:output_type -> google.api.HttpBody
-	1,  // 14: vertebra.v1.Identity.InvalidatePatient:output_type -> google.api.HttpBody
-	1,  // 15: vertebra.v1.Identity.GiveNewIdentity:output_type -> google.api.HttpBody
-	1,  // 16: vertebra.v1.Identity.MarkNotDuplicate:output_type -> google.api.HttpBody
-	1,  // 17: vertebra.v1.Identity.ListReviewItems:output_type -> google.api.HttpBody
-	1,  // 18: vertebra.v1.Identity.ReviewItems:output_type -> google.api.HttpBody
-	1,  // 19: vertebra.v1.Identity.FindIdentityLink:output_type -> google.api.HttpBody
-	1,  // 20: vertebra.v1.Identity.ReadIdentityOperation:output_type -> google.api.HttpBody
-	11, // [11:21] is the sub-list for method output_type
-	1,  // [1:11] is the sub-list for method input_type
+	0,  // 7: vertebra.v1.Identity.UnlinkPatient:input_type -> vertebra.v1.IdentityRequest
+	0,  // 8: vertebra.v1.Identity.ListReviewItems:input_type -> vertebra.v1.IdentityRequest
+	0,  // 9: vertebra.v1.Identity.ReviewItems:input_type -> vertebra.v1.IdentityRequest
+	0,  // 10: vertebra.v1.Identity.FindIdentityLink:input_type -> vertebra.v1.IdentityRequest
+	2,  // 11: vertebra.v1.Identity.ReadIdentityOperation:input_type -> vertebra.v1.ReadResourceRequest
+	1,  // 12: vertebra.v1.Identity.MergePatients:output_type -> google.api.HttpBody
+	1,  // 13: vertebra.v1.Identity.UnmergePatient:output_type -> google.api.HttpBody
+	1,  // 14: vertebra.v1.Identity.RestrictPatient:output_type -> google.api.HttpBody
+	1,  // 15: vertebra.v1.Identity.InvalidatePatient:output_type -> google.api.HttpBody
+	1,  // 16: vertebra.v1.Identity.GiveNewIdentity:output_type -> google.api.HttpBody
+	1,  // 17: vertebra.v1.Identity.MarkNotDuplicate:output_type -> google.api.HttpBody
+	1,  // 18: vertebra.v1.Identity.UnlinkPatient:output_type -> google.api.HttpBody
+	1,  // 19: vertebra.v1.Identity.ListReviewItems:output_type -> google.api.HttpBody
+	1,  // 20: vertebra.v1.Identity.ReviewItems:output_type -> google.api.HttpBody
+	1,  // 21: vertebra.v1.Identity.FindIdentityLink:output_type -> google.api.HttpBody
+	1,  // 22: vertebra.v1.Identity.ReadIdentityOperation:output_type -> google.api.HttpBody
+	12, // [12:23] is the sub-list for method output_type
+	1,  // [1:12] is the sub-list for method input_type
 	1,  // [1:1] is the sub-list for extension type_name
 	1,  // [1:1] is the sub-list for extension extendee
 	0,  // [0:1] is the sub-list for field type_name

@@ -26,6 +26,7 @@ const (
 	Identity_InvalidatePatient_FullMethodName     = "/vertebra.v1.Identity/InvalidatePatient"
 	Identity_GiveNewIdentity_FullMethodName       = "/vertebra.v1.Identity/GiveNewIdentity"
 	Identity_MarkNotDuplicate_FullMethodName      = "/vertebra.v1.Identity/MarkNotDuplicate"
+	Identity_UnlinkPatient_FullMethodName         = "/vertebra.v1.Identity/UnlinkPatient"
 	Identity_ListReviewItems_FullMethodName       = "/vertebra.v1.Identity/ListReviewItems"
 	Identity_ReviewItems_FullMethodName           = "/vertebra.v1.Identity/ReviewItems"
 	Identity_FindIdentityLink_FullMethodName      = "/vertebra.v1.Identity/FindIdentityLink"
@@ -50,6 +51,8 @@ type IdentityClient interface {
 	GiveNewIdentity(ctx context.Context, in *IdentityRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
 	// Record that two NHS numbers belong to different people.
 	MarkNotDuplicate(ctx context.Context, in *IdentityRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
+	// Remove the related persons of a patient that name another patient, such as a wrong mother.
+	UnlinkPatient(ctx context.Context, in *IdentityRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
 	// List the withheld texts of a new identity, and the records that were written during a wrong merge.
 	ListReviewItems(ctx context.Context, in *IdentityRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
 	// Release withheld texts or keep them withheld, and mark listed records as reviewed.
@@ -128,6 +131,16 @@ func (c *identityClient) MarkNotDuplicate(ctx context.Context, in *IdentityReque
 	return out, nil
 }
 
+func (c *identityClient) UnlinkPatient(ctx context.Context, in *IdentityRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(httpbody.HttpBody)
+	err := c.cc.Invoke(ctx, Identity_UnlinkPatient_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *identityClient) ListReviewItems(ctx context.Context, in *IdentityRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(httpbody.HttpBody)
@@ -186,6 +199,8 @@ type IdentityServer interface {
 	GiveNewIdentity(context.Context, *IdentityRequest) (*httpbody.HttpBody, error)
 	// Record that two NHS numbers belong to different people.
 	MarkNotDuplicate(context.Context, *IdentityRequest) (*httpbody.HttpBody, error)
+	// Remove the related persons of a patient that name another patient, such as a wrong mother.
+	UnlinkPatient(context.Context, *IdentityRequest) (*httpbody.HttpBody, error)
 	// List the withheld texts of a new identity, and the records that were written during a wrong merge.
 	ListReviewItems(context.Context, *IdentityRequest) (*httpbody.HttpBody, error)
 	// Release withheld texts or keep them withheld, and mark listed records as reviewed.
@@ -221,6 +236,9 @@ func (UnimplementedIdentityServer) GiveNewIdentity(context.Context, *IdentityReq
 }
 func (UnimplementedIdentityServer) MarkNotDuplicate(context.Context, *IdentityRequest) (*httpbody.HttpBody, error) {
 	return nil, status.Error(codes.Unimplemented, "method MarkNotDuplicate not implemented")
+}
+func (UnimplementedIdentityServer) UnlinkPatient(context.Context, *IdentityRequest) (*httpbody.HttpBody, error) {
+	return nil, status.Error(codes.Unimplemented, "method UnlinkPatient not implemented")
 }
 func (UnimplementedIdentityServer) ListReviewItems(context.Context, *IdentityRequest) (*httpbody.HttpBody, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListReviewItems not implemented")
@@ -363,6 +381,24 @@ func _Identity_MarkNotDuplicate_Handler(srv interface{}, ctx context.Context, de
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Identity_UnlinkPatient_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(IdentityRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(IdentityServer).UnlinkPatient(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Identity_UnlinkPatient_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(IdentityServer).UnlinkPatient(ctx, req.(*IdentityRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Identity_ListReviewItems_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(IdentityRequest)
 	if err := dec(in); err != nil {
@@ -465,6 +501,10 @@ var Identity_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "MarkNotDuplicate",
 			Handler:    _Identity_MarkNotDuplicate_Handler,
+		},
+		{
+			MethodName: "UnlinkPatient",
+			Handler:    _Identity_UnlinkPatient_Handler,
 		},
 		{
 			MethodName: "ListReviewItems",

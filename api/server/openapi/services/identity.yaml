@@ -11,6 +11,7 @@ signatures:
   ReadIdentityOperation: {statuses: {200: Parameters, 202: Parameters}}
   RestrictPatient: {request: Parameters, statuses: {200: Parameters, 202: Parameters}}
   ReviewItems: {request: Parameters, statuses: {200: Parameters, 202: Parameters}}
+  UnlinkPatient: {request: Parameters, statuses: {200: Parameters, 202: Parameters}}
   UnmergePatient: {request: Parameters, statuses: {200: Parameters, 202: Parameters}}
 examples:
   - name: preview-merge
