@@ -26,5 +26,5 @@ jobs:
           node-version: '26'
       # The runner's user is not root, so the last lines list the checks that were skipped.
       - run: .ci/run
-      - run: .ci/run soak
+      - run: .ci/run soak release
         if: github.event_name == 'schedule'

@@ -8,26 +8,27 @@ import (
 	"testing"
 )
 
-// fakeRun replaces .ci/run. It logs each step, and ends the step that AT names with the command in DO.
+// fakeRun replaces .ci/run. It logs each argument as a step, and ends the step that AT names with the command in DO.
 const fakeRun = `#!/usr/bin/env bash
 set -eu
-case $1 in
---number) echo "${NUMBER:-0.2.0}"; exit ;;
---checks) printf '%s\n' test fuzz:a fuzz:b; exit ;;
---tests) if [ "$2" = test ]; then echo .; else echo "^${2#fuzz:}_"; fi; exit ;;
-fuzz:*) [ "$FUZZTIME" = 10s ] ;;
-files) echo program >"$RELEASE_FILES/program" ;;
-record) echo "new${CI:-}" | tee lab/release/testdata/api >lab/system/testdata/released/new ;;
-esac
-echo "$1" >>tmp/steps
-[ "$1" != "${AT:-}" ] || eval "$DO"
+for step in "$@"; do
+  case $step in
+  --number) echo "${NUMBER:-0.2.0}"; exit ;;
+  files) echo program >"$RELEASE_FILES/program" ;;
+  record) echo "new${CI:-}" | tee lab/release/testdata/api >lab/system/testdata/released/new ;;
+  esac
+  echo "$step" >>tmp/steps
+  [ "$step" != "${AT:-}" ] || eval "$DO"
+done
 `
 
 const (
-	everyCheck = "test fuzz:a fuzz:b"
-	everyStep  = everyCheck + " files record"
-	firstLine  = "0.1.0 1234567\n"
-	filesDir   = "tmp/release/vertebra-0.2.0"
+	rehearsed = "gate release files"
+	everyStep = rehearsed + " record"
+	firstLine = "0.1.0 1234567\n"
+	filesDir  = "tmp/release/vertebra-0.2.0"
+	// skipATool makes the gate report that it lacked a tool.
+	skipATool = `AT=gate DO='printf "SKIPPED:\n  test: a tool\n"' `
 )
 
 // checkout is a temporary git repository with the real .ci/release.
@@ -78,71 +79,33 @@ func (c checkout) mustRun(command string) string {
 	return out
 }
 
-func TestReleaseRunsWhatHasNotPassed(t *testing.T) {
+func TestOnlyACommitThatPassesIsRecorded(t *testing.T) {
 	type attempt struct {
 		command, steps, prints string
 		passes                 bool
 	}
-	const (
-		release  = ".ci/release"
-		rehearse = "NUMBER=0.2.0-dev " + release
-		passed   = "Every check passed"
-	)
-	failure := attempt{"AT=fuzz:b DO=false " + release, everyCheck, "fuzz:b failed", false}
-	resumed := attempt{release, "fuzz:b files record", passed, true}
-	skip := attempt{
-		`AT=test DO='printf "SKIPPED:\n  test: a tool\n"' ` + rehearse, everyCheck + " files", "are in", true,
-	}
+	const release = ".ci/release"
+	recorded := attempt{release, everyStep, "0.2.0 is recorded", true}
 	for name, attempts := range map[string][]attempt{
-		"failure":          {failure, resumed},
-		"interruption":     {{"AT=fuzz:b DO='kill -9 $PPID' " + release, everyCheck, "", false}, resumed},
-		"changed tree":     {failure, {"touch a; git add a; git commit -m a; " + release, everyStep, passed, true}},
-		"same tree":        {failure, {"git commit --amend -m other; " + release, resumed.steps, passed, true}},
+		"failure":          {{"AT=release DO=false " + release, "gate release", "a step failed", false}, recorded},
+		"interruption":     {{"AT=gate DO='kill -9 $PPID; exit' " + release, "gate", "", false}, recorded},
 		"uncommitted file": {{"touch a; " + release, "", "?? a", false}},
-		"second run":       {{"AT=test DO=.ci/release " + release, "test", "another .ci/release", false}},
-		"released number":  {{"NUMBER=0.1.0 " + release, everyCheck + " files", "Nothing was recorded", true}},
-		"changed test": {
-			{rehearse, everyCheck + " files", passed, true},
-			{"touch b_test.go; git add .; git commit -m b; " + release, "test fuzz:b files record", passed, true},
-		},
-		"failed check left out": {
-			failure,
-			{"SKIP=fuzz " + rehearse, "files", "FAILED, and SKIP then named them:\n  fuzz:b\nThe other", true},
-			{"cat tmp/release/*-dev/FAILED.txt", "", "fuzz:b\n", true},
-			resumed,
-		},
+		"second run":       {{"AT=gate DO=.ci/release " + release, "gate", "another .ci/release", false}},
+		"released number":  {{"NUMBER=0.1.0 " + release, rehearsed, "Nothing was recorded", true}},
+		"in development":   {{"NUMBER=0.2.0-dev " + release, rehearsed, "Nothing was recorded", true}, recorded},
+		"step left out":    {{"SKIP=image " + release, rehearsed, "Nothing was recorded, because SKIP", true}, recorded},
+		"missing tool":     {{skipATool + release, everyStep, "SKIPPED:\n  test: a tool\n", true}},
 		"edit during a check": {
-			{"AT=test DO='touch a' " + release, "test", "?? a", false},
-			{"rm a; " + release, everyStep, passed, true},
+			{"AT=gate DO='touch a' " + release, rehearsed, "?? a", false},
+			{"rm a; " + release, everyStep, "Every check passed", true},
 		},
 		"commit during a check": {
-			{"AT=test DO='git commit --amend -m other' " + release, "test", "another commit", false},
+			{"AT=gate DO='git commit --amend -m other' " + release, rehearsed, "another commit", false},
 		},
 		"failed build and recording": {
-			{"AT=files DO=false " + release, everyCheck + " files", "", false},
-			{"AT=record DO=false " + release, "files record", "", false},
-			{release, "files record", "0.2.0 is recorded", true},
-		},
-		"missing tool": {
-			skip,
-			{rehearse, "files", "SKIPPED:\n  test: a tool\n", true},
-			{release + " --retry-skipped", "test files record", passed, true},
-		},
-		"failed retry": {
-			skip,
-			{"AT=test DO=false " + release + " --retry-skipped", "test", "test failed", false},
-			{release, "test files record", passed, true},
-		},
-		"shared work": {
-			{release + " --only fuz", "", "there is no check", false},
-			{release + " --only fuzz:b", "fuzz:b", "Copy", true},
-			{"AT=fuzz:a DO=false " + release + " --only fuzz test", "fuzz:a", "fuzz:a failed", false},
-			{release + " --only fuzz", "fuzz:a", "Copy", true},
-			{release, "test files record", passed, true},
-		},
-		"step left out": {
-			{"SKIP=fuzz " + rehearse, "test files", "fuzz:b: the whole step", true},
-			{release, "fuzz:a fuzz:b files record", passed, true},
+			{"AT=files DO=false " + release, rehearsed, "", false},
+			{"AT=record DO=false " + release, everyStep, "", false},
+			recorded,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -160,12 +123,12 @@ func TestReleaseRunsWhatHasNotPassed(t *testing.T) {
 
 func TestReleaseLeavesRecordsAndChecksums(t *testing.T) {
 	c := newCheckout(t)
-	c.mustRun("CI=true SKIP=fuzz:a .ci/release")
+	c.mustRun("CI=true " + skipATool + ".ci/release")
 	commit := c.mustRun("git rev-parse HEAD")[:8]
 	for command, want := range map[string]string{
 		"cat .ci/releases.txt":                         firstLine + "0.2.0 " + commit + "\n",
 		"cat lab/release/testdata/api":                 "new\n",
-		"cat " + filesDir + "/SKIPPED.txt":             "fuzz:a: the whole step (SKIP names it)\n",
+		"cat " + filesDir + "/SKIPPED.txt":             "test: a tool\n",
 		"cd " + filesDir + "; sha256sum -c SHA256SUMS": "SKIPPED.txt: OK\nprogram: OK\n",
 	} {
 		if got := c.mustRun(command); got != want {
