@@ -270,7 +270,9 @@ func TestADamagedHeadHidesNoOtherSegment(t *testing.T) {
 
 // Whichever byte is altered while the node is down, later entries are readable and no unshipped entry counts as
 // shipped.
-func TestAnyChangedByte(t *testing.T) {
+func TestAnyChangedByte(t *testing.T) { synctest.Test(t, testAnyChangedByte) }
+
+func testAnyChangedByte(t *testing.T) {
 	fs := newMemoryFS()
 	for i := range 2 {
 		l := openLog(t, testOptions(fs))
@@ -301,6 +303,10 @@ func TestAnyChangedByte(t *testing.T) {
 				t.Errorf("%s, byte %d: %d lines, %d shipped, %d under way", name, at, before, shipped, under)
 			}
 			appendAll(t, l, 9, 10)
+			if at%2 == 0 {
+				time.Sleep(2 * syncEvery) // the log adds a checkpoint
+			}
+			synctest.Wait()
 			end, _ := l.End()
 			l.recent = entryCache{after: end} // as after another start
 			for after := uint64(0); after < end; {
