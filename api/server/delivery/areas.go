@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/api/services/events"
 )
@@ -11,17 +12,27 @@ import (
 // maxAreaRequestBytes limits the body of a request that sets areas. It has room for events.MaxSectors full sectors.
 const maxAreaRequestBytes = 1 << 20
 
-// setArea sets the area of one postcode or practice, or loads the sectors of a postcode file.
-func (d *Deliverer) setArea(ctx context.Context, r Request) (Response, error) {
+// setArea sets the area of one postcode or practice and returns it, or loads the sectors of a postcode file.
+func (d *Deliverer) setArea(ctx context.Context, change service.Registration[Request]) (any, error) {
+	r := change.Sent
 	if len(r.Sectors) > 0 {
 		return d.loadSectors(ctx, r)
 	}
 	if (r.Postcode == "") == (r.Practice == "") {
-		return Response{}, badOperation("a postcode or a practice is needed")
+		return nil, badOperation("a postcode or a practice is needed")
 	}
-	return d.persistControl(ctx, events.AreasSubject, func(tx *txn.Tx) error {
-		return events.SetArea(tx, r.Postcode, r.Practice, r.Area)
+	var result Request
+	_, err := d.persistControl(ctx, events.AreasSubject, func(tx *txn.Tx) error {
+		stored, err := events.StoredArea(tx, r.Postcode, r.Practice)
+		if err != nil {
+			return err
+		}
+		if result, err = change.Apply(Request{Area: stored}); err != nil {
+			return err
+		}
+		return events.SetArea(tx, r.Postcode, r.Practice, result.Area)
 	})
+	return result.Area, err
 }
 
 func (d *Deliverer) loadSectors(ctx context.Context, r Request) (Response, error) {

@@ -97,7 +97,7 @@ type Webhook struct {
 //	POST /admin/v1/events/resend {"id"}
 //	POST /admin/v1/events/replay {"mailbox" or "webhook", "since", "behind" for a part}
 //	POST /admin/v1/events/stage {"event", "stage"}
-//	POST /admin/v1/events/area {"postcode" or "practice", "authority", "ccg", "country"}, or {"sectors"}
+//	POST, PATCH /admin/v1/events/area {"postcode" or "practice", "authority", "ccg", "country"}, or {"sectors"}
 //	POST /admin/v1/events/system {"asid", "ods"}, or {"council", "mailbox"}
 //	POST /admin/v1/events/webhook {"criteria", "url", "application", "ods", "replace"}, or {"id"} to end one
 //	POST /admin/v1/events/resume {}
@@ -105,13 +105,10 @@ type Webhook struct {
 //	GET  /admin/v1/events/webhooks?behind=
 func (d *Deliverer) Operate() (all []service.AdminCall) {
 	for path, resp := range map[string]func(context.Context, Request) (Response, error){
-		"resend": d.resend, "replay": d.replayTo, "stage": d.setStage, "area": d.setArea, "system": d.setSystem, "webhook": d.setWebhook,
+		"resend": d.resend, "replay": d.replayTo, "stage": d.setStage, "system": d.setSystem, "webhook": d.setWebhook,
 		"resume": d.resume, "person": d.person, "discard": d.discard, "unsubscribe": d.unsubscribe,
 	} {
-		limit := int64(4 << 10)
-		if path == "area" {
-			limit = maxAreaRequestBytes
-		}
+		const limit = 4 << 10
 		all = append(all, service.AdminCall{Pattern: "POST /admin/v1/events/" + path, MaxBodyBytes: limit, Handle: func(ctx context.Context, _ url.Values, body io.Reader) (any, error) {
 			var request Request
 			if err := service.DecodeOperation(body, &request); err != nil {
@@ -120,6 +117,7 @@ func (d *Deliverer) Operate() (all []service.AdminCall) {
 			return resp(ctx, request)
 		}})
 	}
+	all = append(all, service.RegistrationCalls("/admin/v1/events/area", maxAreaRequestBytes, d.setArea)...)
 	return append(all,
 		service.AdminCall{Pattern: "GET /admin/v1/events/dead-letters", Handle: func(ctx context.Context, query url.Values, _ io.Reader) (any, error) {
 			return d.deadLetters(ctx, query)

@@ -1,9 +1,7 @@
 package edge
 
 import (
-	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"maps"
@@ -56,68 +54,76 @@ func (c limitChange) exists(tables map[string]access.Policy) error {
 	return nil
 }
 
-// change sets one limit in a transaction, so that concurrent changes are not lost. It returns quota.ErrBadRate for an
-// invalid limit.
-func (s limitStore) change(ctx context.Context, c limitChange) error {
-	if err := cmp.Or(c.To.Check(), c.exists(s.rules)); err != nil {
-		return err
+// change sets one limit in a transaction, so that concurrent changes are not lost, and returns the result. It returns
+// quota.ErrBadRate for an invalid limit.
+func (s limitStore) change(ctx context.Context, r service.Registration[limitChange]) (result limitChange, err error) {
+	c := r.Sent
+	if err := c.To.Check(); err != nil {
+		return result, err
+	}
+	if err := c.exists(s.rules); err != nil {
+		return result, err
 	}
 	if c.Of == "application" {
 		if c.Name == "" || len(c.Name) > access.MaxAPIKeyBytes {
-			return fmt.Errorf("%w: an API key must have 1 to %d bytes", quota.ErrBadRate, access.MaxAPIKeyBytes)
+			return result, fmt.Errorf("%w: an API key must have 1 to %d bytes", quota.ErrBadRate, access.MaxAPIKeyBytes)
 		}
-		return s.write(ctx, ownLimitKey(c.Name), func([]byte) ([]byte, error) { return json.Marshal(c.To) })
+		err = updateLimits(ctx, s.cluster, ownLimitKey(c.Name), func(own *quota.ApplicationLimit) (err error) {
+			result, err = r.Apply(limitChange{To: *own})
+			*own = result.To
+			return err
+		})
+		return result, err
 	}
-	return s.write(ctx, limitsKey, func(old []byte) ([]byte, error) {
-		var limits quota.Limits
-		if len(old) > 0 {
-			if err := json.Unmarshal(old, &limits); err != nil {
-				return nil, err
-			}
-		}
-		if err := limits.Set(c.Of, c.Name, c.To.Limit); err != nil {
-			return nil, err
-		}
-		return json.Marshal(limits)
-	})
-}
-
-func (s limitStore) write(ctx context.Context, key record.Key, to func(old []byte) ([]byte, error)) error {
-	return backend.Update(ctx, s.cluster, key.Subject, func(tx *txn.Tx) error {
-		old, _, err := tx.Get(key)
+	err = updateLimits(ctx, s.cluster, limitsKey, func(limits *quota.Limits) (err error) {
+		result, err = r.Apply(limitChange{To: quota.ApplicationLimit{Limit: limits.Get(c.Of, c.Name)}})
 		if err != nil {
 			return err
 		}
-		body, err := to(old.Body)
-		tx.Put(record.Write{Key: key, KeepHistory: true, Body: body})
-		return err
+		result.To.Weight = 0 // only an application has a weight
+		return limits.Set(c.Of, c.Name, result.To.Limit)
+	})
+	return result, err
+}
+
+// updateLimits applies a change to a record of limits, which is zero if it does not exist.
+func updateLimits[T any](ctx context.Context, c Cluster, key record.Key, change func(*T) error) error {
+	table := txn.Table[T]{ID: key.Table, KeepHistory: true}
+	return backend.Update(ctx, c, key.Subject, func(tx *txn.Tx) error {
+		limits, _, err := table.Get(tx, key)
+		if err != nil {
+			return err
+		}
+		if err := change(&limits); err != nil {
+			return err
+		}
+		table.Put(tx, key, limits)
+		return nil
 	})
 }
 
 // LimitAdminCalls returns the admin endpoints that set and show rate limits:
 //
-//	POST /admin/v1/limits {"of": "each", "to": {"quota": "300/1m", "spike": 15}}
-//	GET  /admin/v1/limits?application=KEY
+//	POST, PATCH /admin/v1/limits {"of": "each", "to": {"quota": "300/1m", "spike": 15}}
+//	GET /admin/v1/limits?application=KEY
 func LimitAdminCalls(e *Edge) []service.AdminCall {
-	return []service.AdminCall{
-		{Pattern: "POST /admin/v1/limits", Handle: func(ctx context.Context, _ url.Values, body io.Reader) (any, error) {
-			var change limitChange
-			if err := service.DecodeOperation(body, &change); err != nil {
-				return nil, err
-			}
-			return struct{}{}, service.AsBadOperation(limitStore{e.cluster, e.rules}.change(ctx, change), quota.ErrBadRate)
-		}},
-		{Pattern: "GET /admin/v1/limits", Handle: func(ctx context.Context, query url.Values, _ io.Reader) (any, error) {
-			var shown struct {
-				Cluster     quota.Limits            `json:"cluster"`
-				Application *quota.ApplicationLimit `json:"application,omitempty"`
-			}
-			err := e.rates.read(ctx, cluster.Freshness{}, limitsKey, &shown.Cluster)
-			if application := query.Get("application"); err == nil && application != "" {
-				shown.Application = &quota.ApplicationLimit{}
-				err = e.rates.read(ctx, cluster.Freshness{}, ownLimitKey(application), shown.Application)
-			}
-			return shown, err
-		}},
+	set := func(ctx context.Context, r service.Registration[limitChange]) (any, error) {
+		service.AdminAudit(ctx).SetTarget(strings.TrimSpace(r.Sent.Of + " " + r.Sent.Name))
+		result, err := limitStore{e.cluster, e.rules}.change(ctx, r)
+		return result, service.AsBadOperation(err, quota.ErrBadRate)
 	}
+	show := func(ctx context.Context, query url.Values, _ io.Reader) (any, error) {
+		var shown struct {
+			Cluster     quota.Limits            `json:"cluster"`
+			Application *quota.ApplicationLimit `json:"application,omitempty"`
+		}
+		err := e.rates.read(ctx, cluster.Freshness{}, limitsKey, &shown.Cluster)
+		if application := query.Get("application"); err == nil && application != "" {
+			shown.Application = &quota.ApplicationLimit{}
+			err = e.rates.read(ctx, cluster.Freshness{}, ownLimitKey(application), shown.Application)
+		}
+		return shown, err
+	}
+	return append(service.RegistrationCalls("/admin/v1/limits", 0, set),
+		service.AdminCall{Pattern: "GET /admin/v1/limits", Handle: show})
 }

@@ -24,6 +24,21 @@ func (o ApplicationLimit) Check() error {
 	return err
 }
 
+// Get returns the limit that [Limits.Set] sets for of and name. It is zero if there is none.
+func (l *Limits) Get(of, name string) Limit {
+	switch of {
+	case "all":
+		return l.All
+	case "each":
+		return l.Application
+	case "service":
+		return l.Services[name]
+	case "operation":
+		return l.Operations[name]
+	}
+	return Limit{}
+}
+
 // Set sets one limit, or removes it if to is zero. of is "all" or "each", or "service" or "operation" with a name.
 // Errors wrap ErrBadRate.
 func (l *Limits) Set(of, name string, to Limit) error {

@@ -20,76 +20,41 @@ import (
 //
 //	POST /admin/v1/applications {"apiKey", "scopes", "addKeys", "removeKeys"}
 //	GET, DELETE /admin/v1/applications?apiKey=
-//	POST /admin/v1/issuers {"issuer", "provider", "keys" or "keysUrl", "audiences"}
+//	POST, PATCH /admin/v1/issuers {"issuer", "provider", "keys" or "keysUrl", "audiences"}
 //	GET, DELETE /admin/v1/issuers?issuer=
-//	POST /admin/v1/organisations {"ods", "name", "asids"}
+//	POST, PATCH /admin/v1/organisations {"ods", "name", "asids"}
 //	GET, DELETE /admin/v1/organisations?ods=
 //	GET /admin/v1/registrations
 //	POST /admin/v1/validation/overrides {"application", "rules", "enforce"}
 //	GET /admin/v1/validation/overrides
 //	DELETE /admin/v1/validation/overrides?application=
 //
-// POST creates or updates a registration. Deleting an application also deletes its pointer permissions and its
-// override.
+// A POST of an application or an override changes only what it names. [service.RegistrationCalls] describes the other
+// changes. Deleting an application also deletes its pointer permissions and its override.
 func (r Registry) Operate() []service.AdminCall {
-	issuers := kind[access.Issuer]{
-		path: "/admin/v1/issuers", parameter: "issuer", name: func(i access.Issuer) string { return i.Issuer }, key: IssuerKey,
-		put: func(ctx context.Context, i access.Issuer) error {
-			if err := i.Check(); err != nil {
-				return err
-			}
-			return r.put(ctx, IssuerKey(i.Issuer), i)
-		},
-		remove: func(ctx context.Context, name string) error { return r.drop(ctx, IssuerKey(name)) },
-	}
-	organisations := kind[access.Organisation]{
-		path: "/admin/v1/organisations", parameter: "ods", name: func(o access.Organisation) string { return o.ODS }, key: organisationKey,
-		put: func(ctx context.Context, o access.Organisation) error {
-			if err := o.Check(); err != nil {
-				return err
-			}
-			return r.changeOrganisation(ctx, o, false)
-		},
-		remove: func(ctx context.Context, ods string) error {
-			return r.changeOrganisation(ctx, access.Organisation{ODS: ods}, true)
-		},
-	}
+	const issuers, organisations = "/admin/v1/issuers", "/admin/v1/organisations"
+	removeIssuer := func(ctx context.Context, name string) error { return r.drop(ctx, IssuerKey(name)) }
 	calls := []service.AdminCall{
 		{Pattern: "POST /admin/v1/applications", Handle: r.changeApplication},
 		{Pattern: "GET /admin/v1/applications", Handle: getHandler[access.Client](r, "apiKey", ApplicationKey)},
 		{Pattern: "DELETE /admin/v1/applications", Handle: r.removeApplication},
+		{Pattern: "GET " + issuers, Handle: getHandler[access.Issuer](r, "issuer", IssuerKey)},
+		{Pattern: "DELETE " + issuers, Handle: deleteHandler("issuer", removeIssuer)},
+		{Pattern: "GET " + organisations, Handle: getHandler[access.Organisation](r, "ods", organisationKey)},
+		{Pattern: "DELETE " + organisations, Handle: deleteHandler("ods", r.removeOrganisation)},
 		{Pattern: "GET /admin/v1/registrations", Handle: r.list},
 	}
-	return slices.Concat(calls, issuers.calls(r), organisations.calls(r), r.overrideCalls())
+	return slices.Concat(calls, service.RegistrationCalls(issuers, 0, r.registerIssuer),
+		service.RegistrationCalls(organisations, 0, r.registerOrganisation), r.overrideCalls())
 }
 
-// kind defines the routes for one type of named registration.
-type kind[T any] struct {
-	path string
-	// parameter is the query parameter that holds the name in GET and DELETE requests.
-	parameter string
-	name      func(T) string
-	key       func(name string) record.Key
-	put       func(context.Context, T) error
-	remove    func(ctx context.Context, name string) error
-}
-
-func (k kind[T]) calls(r Registry) []service.AdminCall {
-	return []service.AdminCall{
-		{Pattern: "POST " + k.path, Handle: func(ctx context.Context, _ url.Values, body io.Reader) (any, error) {
-			var thing T
-			if err := service.DecodeOperation(body, &thing); err != nil {
-				return nil, err
-			}
-			service.AdminAudit(ctx).SetTarget(k.name(thing))
-			return thing, toOperatorError(k.put(ctx, thing))
-		}},
-		{Pattern: "GET " + k.path, Handle: getHandler[T](r, k.parameter, k.key)},
-		{Pattern: "DELETE " + k.path, Handle: func(ctx context.Context, query url.Values, _ io.Reader) (any, error) {
-			name := query.Get(k.parameter)
-			service.AdminAudit(ctx).SetTarget(name)
-			return struct{}{}, toOperatorError(k.remove(ctx, name))
-		}},
+// deleteHandler returns a handler that removes the registration named by a query parameter.
+func deleteHandler(parameter string,
+	remove func(ctx context.Context, name string) error) func(context.Context, url.Values, io.Reader) (any, error) {
+	return func(ctx context.Context, query url.Values, _ io.Reader) (any, error) {
+		name := query.Get(parameter)
+		service.AdminAudit(ctx).SetTarget(name)
+		return struct{}{}, remove(ctx, name)
 	}
 }
 
@@ -144,4 +109,34 @@ func (r Registry) changeApplication(ctx context.Context, _ url.Values, body io.R
 		return err
 	})
 	return client, toOperatorError(err)
+}
+
+// registerIssuer registers an identity provider or changes its registration.
+func (r Registry) registerIssuer(ctx context.Context, change service.Registration[access.Issuer]) (any, error) {
+	service.AdminAudit(ctx).SetTarget(change.Sent.Issuer)
+	var issuer access.Issuer
+	key := IssuerKey(change.Sent.Issuer)
+	table := txn.Table[access.Issuer]{ID: key.Table, KeepHistory: true}
+	err := r.update(ctx, key, func(tx *txn.Tx) error {
+		stored, version, err := table.Get(tx, key)
+		if err != nil {
+			return err
+		}
+		if version == 0 {
+			stored.Provider = access.CIS2
+		}
+		// The keys come from one source, so a new source replaces the stored one of either kind.
+		if len(change.Sent.Keys) > 0 || change.Sent.KeysURL != "" {
+			stored.Keys, stored.KeysURL = nil, ""
+		}
+		if issuer, err = change.Apply(stored); err != nil {
+			return err
+		}
+		if err := issuer.Check(); err != nil {
+			return err
+		}
+		table.Put(tx, key, issuer)
+		return nil
+	})
+	return issuer, toOperatorError(err)
 }

@@ -2,7 +2,6 @@ package registry
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -24,24 +23,48 @@ func organisationKey(ods string) record.Key {
 	return record.Key{Subject: record.Subject(record.ControlPrefix + "organisation/" + ods), Table: record.Organisations}
 }
 
-// changeOrganisation stores or removes an organisation and its systems in one mutation, so that each ASID always has
-// exactly one owner.
-func (r Registry) changeOrganisation(ctx context.Context, o access.Organisation, remove bool) error {
-	key := organisationKey(o.ODS)
-	return r.update(ctx, key, func(tx *txn.Tx) error {
-		old, version, err := organisationTable.Get(tx, key)
-		switch {
-		case err != nil:
+// registerOrganisation stores an organisation and its systems in one mutation, so that each ASID always has exactly one
+// owner.
+func (r Registry) registerOrganisation(ctx context.Context,
+	change service.Registration[access.Organisation]) (any, error) {
+	service.AdminAudit(ctx).SetTarget(change.Sent.ODS)
+	// Each rule concerns a single field, so the result of a valid change is valid.
+	if err := change.Sent.Check(); err != nil {
+		return nil, toOperatorError(err)
+	}
+	var o access.Organisation
+	key := organisationKey(change.Sent.ODS)
+	err := r.update(ctx, key, func(tx *txn.Tx) error {
+		stored, _, err := organisationTable.Get(tx, key)
+		if err != nil {
 			return err
-		case remove && version == 0:
-			return service.ErrNoneOfThatName
-		case remove:
-			tx.Delete(key)
-		default:
-			organisationTable.Put(tx, key, o)
 		}
-		gone := slices.DeleteFunc(old.ASIDs, func(asid string) bool { return slices.Contains(o.ASIDs, asid) })
-		return errors.Join(r.Systems.assign(tx, o.ODS, o.ASIDs), r.Systems.release(tx, o.ODS, gone))
+		if o, err = change.Apply(stored); err != nil {
+			return err
+		}
+		organisationTable.Put(tx, key, o)
+		if err := r.Systems.assign(tx, o.ODS, o.ASIDs); err != nil {
+			return err
+		}
+		gone := slices.DeleteFunc(stored.ASIDs, func(asid string) bool { return slices.Contains(o.ASIDs, asid) })
+		return r.Systems.release(tx, o.ODS, gone)
+	})
+	return o, toOperatorError(err)
+}
+
+// removeOrganisation removes an organisation, and releases its systems in the same mutation.
+func (r Registry) removeOrganisation(ctx context.Context, ods string) error {
+	key := organisationKey(ods)
+	return r.update(ctx, key, func(tx *txn.Tx) error {
+		stored, version, err := organisationTable.Get(tx, key)
+		if err != nil {
+			return err
+		}
+		if version == 0 {
+			return service.ErrNoneOfThatName
+		}
+		tx.Delete(key)
+		return r.Systems.release(tx, ods, stored.ASIDs)
 	})
 }
 

@@ -162,12 +162,43 @@ const AreasSubject = record.ControlPrefix + "areas"
 
 var areaTable = txn.Table[Area]{ID: record.Areas}
 
+// areaKey returns the key of the entry of a practice or, if that is empty, of a full or partial postcode.
+func areaKey(postcode, practice string) record.Key {
+	if practice != "" {
+		return areaTable.Key(AreasSubject, practicePrefix+strings.ToUpper(practice))
+	}
+	return areaTable.Key(AreasSubject, parsePostcode(postcode).key())
+}
+
+// StoredArea returns the area that [SetArea] would replace: the one that it has set, or else the one that a loaded file
+// gives the postcode. It is zero if there is neither.
+func StoredArea(r record.Reader, postcode, practice string) (Area, error) {
+	area, version, err := areaTable.Get(r, areaKey(postcode, practice))
+	if err != nil {
+		return Area{}, err
+	}
+	sector, unit, isWhole := SplitPostcode(postcode)
+	if version != 0 || !isWhole {
+		return area, nil
+	}
+	loaded, found, err := r.Get(areaTable.Key(AreasSubject, sectorPrefix+sector))
+	if err != nil {
+		return Area{}, err
+	}
+	if !found {
+		return Area{}, nil
+	}
+	units, err := decodeSector(loaded.Body)
+	if err != nil {
+		return Area{}, err
+	}
+	area, _ = units.find(unit)
+	return area, nil
+}
+
 // SetArea sets the area of a practice or, if that is empty, of a full or partial postcode. A zero area deletes it.
 func SetArea(tx *txn.Tx, postcode, practice string, area Area) error {
-	key := record.Key{Subject: AreasSubject, Table: record.Areas, Rest: parsePostcode(postcode).key()}
-	if practice != "" {
-		key.Rest = practicePrefix + strings.ToUpper(practice)
-	}
+	key := areaKey(postcode, practice)
 	if area == (Area{}) {
 		tx.Delete(key)
 	} else {

@@ -20,7 +20,7 @@ type Mailbox struct {
 	Organisation  string `json:"org_code,omitempty"`
 	BillingEntity string `json:"billing_entity,omitempty"`
 	// Password and SharedKey sign the owner's requests. They must never appear in a response.
-	Password  string `json:"password"`
+	Password  string `json:"password,omitempty"`
 	SharedKey string `json:"shared_key,omitempty"`
 	// Receives lists the workflows for which lookups return the mailbox. "*" matches any.
 	Receives []string `json:"receives,omitempty"`
@@ -90,6 +90,8 @@ func (m Mailbox) Check() error {
 		reason = "the ID must have 1 to 40 letters and digits"
 	case m.ID == LookupPath || m.ID == SearchPath:
 		reason = "the ID is reserved, because it is a path of the mailbox API"
+	case m.ODS == "":
+		reason = "the ODS code of its owner is required"
 	case !isID(m.ODS):
 		reason = "the ODS code must have 1 to 40 letters and digits"
 	case m.Password == "" || m.SharedKey == "":

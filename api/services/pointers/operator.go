@@ -2,29 +2,33 @@ package pointers
 
 import (
 	"context"
-	"io"
-	"net/url"
 
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 )
 
-// adminCalls returns the service's admin endpoint:
+// adminCalls returns the service's admin endpoints:
 //
-//	POST /admin/v1/permissions {"appId", "odsCode", "pointerTypes": [...], "permissions": [...]}
+//	POST, PATCH /admin/v1/permissions {"appId", "odsCode", "pointerTypes": [...], "permissions": [...]}
 func (s *producer) adminCalls() []service.AdminCall {
-	return []service.AdminCall{{Pattern: "POST /admin/v1/permissions", Handle: s.grant}}
+	return service.RegistrationCalls("/admin/v1/permissions", 0, s.grant)
 }
 
-// grant sets an organisation's permission for one application.
-func (s *producer) grant(ctx context.Context, _ url.Values, body io.Reader) (any, error) {
+// grant sets an organisation's permission for one application, and returns it.
+func (s *producer) grant(ctx context.Context, change service.Registration[Permission]) (any, error) {
+	sent := change.Sent
+	service.AdminAudit(ctx).SetTarget(append([]string{sent.Application, "for", sent.Organisation}, sent.Types...)...)
 	var p Permission
-	if err := service.DecodeOperation(body, &p); err != nil {
-		return nil, err
-	}
-	service.AdminAudit(ctx).SetTarget(append([]string{p.Application, "for", p.Organisation}, p.Types...)...)
-	err := s.env.Store.Update(ctx, PermissionKey(p.Application, p.Organisation).Subject, func(tx *txn.Tx) error {
+	key := PermissionKey(sent.Application, sent.Organisation)
+	err := s.env.Store.Update(ctx, key.Subject, func(tx *txn.Tx) error {
+		stored, _, err := permissionTable.Get(tx, key)
+		if err != nil {
+			return err
+		}
+		if p, err = change.Apply(stored); err != nil {
+			return err
+		}
 		return Grant(tx, p)
 	})
-	return struct{}{}, service.AsBadOperation(err, ErrBadPermission)
+	return p, service.AsBadOperation(err, ErrBadPermission)
 }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -14,7 +13,6 @@ import (
 	"vertebra/api/framework/access"
 	"vertebra/api/server/quota"
 	"vertebra/api/server/registry"
-	"vertebra/api/services/pointers"
 	"vertebra/cmd/vertebra/adminapi"
 	"vertebra/cmd/vertebra/cli"
 	"vertebra/cmd/vertebra/textfile"
@@ -34,49 +32,29 @@ func AccessCommand(p *cli.Program) *cobra.Command {
 }
 
 func accessAppCommand(o *adminapi.Operator) *cobra.Command {
-	var name, organisation, keysURL string
-	var scopes, attributes []string
-	var privileged, bound bool
-	var cmd *cobra.Command
-	cmd = cli.Command("app API-KEY", "Register or update an application", cobra.ExactArgs(1), func(ctx context.Context, args []string) error {
-		change, flags := access.ClientChange{APIKey: args[0]}, cmd.Flags()
-		if flags.Changed("name") {
-			change.Name = &name
-		}
-		if flags.Changed("organisation") {
-			change.Organisation = &organisation
-		}
-		if flags.Changed("scope") {
-			change.Scopes = &scopes
-		}
-		if flags.Changed("attribute") {
-			change.Attributes = &access.Attributes{}
-			for _, a := range attributes {
-				*change.Attributes = append(*change.Attributes, access.Attribute(a))
-			}
-		}
-		if flags.Changed("jwks-url") {
-			change.KeysURL = &keysURL
-		}
-		if flags.Changed("privileged") {
-			change.Privileged = &privileged
-		}
-		if flags.Changed("certificate-bound") {
-			change.CertificateBound = &bound
-		}
-		if err := checkNames(ctx, o, NameArgs{application: args[0], registers: true, organisation: organisation, Scopes: scopes}); err != nil {
+	var set settings
+	var organisation *string
+	var scopes *[]string
+	run := func(ctx context.Context, args []string) error {
+		typed := NameArgs{application: args[0], registers: true, organisation: *organisation, Scopes: *scopes}
+		if err := checkNames(ctx, o, typed); err != nil {
 			return err
 		}
-		return show(ctx, o, http.MethodPost, "applications", change, &access.Client{})
-	})
-	flags := cmd.Flags()
-	flags.StringVar(&name, "name", "", "display name")
-	flags.StringVar(&organisation, "organisation", "", "ODS code of the organisation that owns the application")
-	flags.StringSliceVar(&scopes, "scope", nil, "scopes granted to the application's tokens; replaces the current list")
-	flags.StringSliceVar(&attributes, "attribute", nil, "attributes that let the application see additional data; replaces the current list")
-	flags.StringVar(&keysURL, "jwks-url", "", "HTTPS URL of the application's JSON Web Key Set, used instead of registered keys")
-	flags.BoolVar(&privileged, "privileged", false, "give the application privileged access")
-	flags.BoolVar(&bound, "certificate-bound", false, "bind each token to the client certificate that requested it")
+		fields := set.given()
+		fields["apiKey"] = args[0]
+		return show(ctx, o, http.MethodPost, "applications", fields, &access.Client{})
+	}
+	cmd := cli.Command("app API-KEY", "Register or update an application", cobra.ExactArgs(1), run)
+	cmd.Long = cmd.Short + ".\n\n" + keepsOthersHelp
+	set = newSettings(cmd.Flags())
+	set.text("name", "name", "display name")
+	organisation = set.text("organisation", "organisation", "ODS code of the organisation that owns the application")
+	scopes = set.list("scope", "scopes", "scopes granted to the application's tokens; replaces the current list")
+	set.list("attribute", "attributes",
+		"attributes that let the application see additional data; replaces the current list")
+	set.text("jwks-url", "keysUrl", "HTTPS URL of the application's JSON Web Key Set, used instead of registered keys")
+	set.toggle("privileged", "privileged", "give the application privileged access")
+	set.toggle("certificate-bound", "certificateBound", "bind each token to the client certificate that requested it")
 	return cmd
 }
 
@@ -102,17 +80,27 @@ func accessKeyCommand(o *adminapi.Operator) *cobra.Command {
 }
 
 func accessPermissionCommand(o *adminapi.Operator) *cobra.Command {
-	var permission pointers.Permission
-	cmd := cli.Command("permission API-KEY ORGANISATION", "Set the pointer types that an organisation may access through an application (none by default)",
-		cobra.ExactArgs(2), func(ctx context.Context, args []string) error {
-			permission.Application, permission.Organisation = args[0], args[1]
-			if err := checkNames(ctx, o, NameArgs{application: args[0], organisation: args[1], types: permission.Types, flags: permission.Flags}); err != nil {
-				return err
-			}
-			return o.Call(ctx, http.MethodPost, "permissions", permission, &struct{}{})
-		})
-	cmd.Flags().StringSliceVar(&permission.Types, "type", nil, "pointer type, as system|code; repeatable")
-	cmd.Flags().StringSliceVar(&permission.Flags, "flag", nil, "record locator permission, such as allow-all-pointer-types; repeatable")
+	var set settings
+	var types, flags *[]string
+	run := func(ctx context.Context, args []string) error {
+		typed := NameArgs{application: args[0], organisation: args[1], types: *types, flags: *flags}
+		if err := checkNames(ctx, o, typed); err != nil {
+			return err
+		}
+		fields := set.given()
+		revokes := len(fields) == 0
+		fields["appId"], fields["odsCode"] = args[0], args[1]
+		if revokes {
+			return unregister(ctx, o, "permissions", fields)
+		}
+		return register(ctx, o, "permissions", fields)
+	}
+	const short = "Set the pointer types that an organisation may access through an application (none by default)"
+	cmd := cli.Command("permission API-KEY ORGANISATION", short, cobra.ExactArgs(2), run)
+	cmd.Long = short + ".\n\n" + keepsOthersHelp + " Without flags, the whole permission is revoked."
+	set = newSettings(cmd.Flags())
+	types = set.list("type", "pointerTypes", "pointer type, as system|code; repeatable")
+	flags = set.list("flag", "permissions", "record locator permission, such as allow-all-pointer-types; repeatable")
 	return cmd
 }
 
@@ -134,26 +122,33 @@ func accessDomainCommand(o *adminapi.Operator) *cobra.Command {
 
 // accessIssuerCommand returns the commands that manage trusted identity providers.
 func accessIssuerCommand(o *adminapi.Operator) *cobra.Command {
-	var issuer access.Issuer
-	var file string
-	add := cli.Command("add ISSUER", "Register or replace an identity provider; its keys default to OpenID Connect discovery",
-		cobra.ExactArgs(1), func(ctx context.Context, args []string) (err error) {
-			issuer.Issuer = args[0]
-			if file != "" {
-				if issuer.Keys, err = readKeys(file); err != nil {
-					return cli.UsageError(fmt.Errorf("access issuer add: %w", err))
-				}
-				if len(issuer.Keys) == 0 {
-					return cli.UsageError(errors.New("access issuer add: the file has no key"))
-				}
+	var set settings
+	var file *string
+	run := func(ctx context.Context, args []string) (err error) {
+		fields := set.given()
+		fields["issuer"] = args[0]
+		// The flag names a file, but the field has its keys.
+		if _, given := fields["keys"]; given {
+			fields["keys"] = []json.RawMessage{}
+		}
+		if *file != "" {
+			if fields["keys"], err = readKeys(*file); err != nil {
+				return cli.UsageError(fmt.Errorf("access issuer add: %w", err))
 			}
-			return show(ctx, o, http.MethodPost, "issuers", issuer, &access.Issuer{})
-		})
-	add.Flags().StringVar((*string)(&issuer.Provider), "provider", string(access.CIS2), "token format: cis2 (healthcare workers) or nhs-login (patients)")
-	add.Flags().StringVar(&file, "jwks", "", "file with the provider's JSON Web Key Set")
-	add.Flags().StringVar(&issuer.KeysURL, "jwks-url", "", "HTTPS URL of the provider's JSON Web Key Set")
-	add.Flags().StringSliceVar(&issuer.Audiences, "audience", nil, "accepted values of an ID token's aud claim (default the application's API key)")
-	add.Flags().StringVar(&issuer.RolesURL, "roles-url", "", "HTTPS URL of a healthcare worker's current roles, with {user} for the ID; fetched on each token refresh")
+		}
+		return register(ctx, o, "issuers", fields)
+	}
+	const short = "Register or update an identity provider; its keys default to OpenID Connect discovery"
+	add := cli.Command("add ISSUER", short, cobra.ExactArgs(1), run)
+	add.Long = short + ".\n\n" + keepsOthersHelp + " --jwks and --jwks-url replace each other."
+	set = newSettings(add.Flags())
+	set.text("provider", "provider",
+		"token format: cis2 (healthcare workers, and the default for a new provider) or nhs-login (patients)")
+	file = set.text("jwks", "keys", "file with the provider's JSON Web Key Set")
+	set.text("jwks-url", "keysUrl", "HTTPS URL of the provider's JSON Web Key Set")
+	set.list("audience", "audiences", "accepted values of an ID token's aud claim (default the application's API key)")
+	set.text("roles-url", "rolesUrl",
+		"HTTPS URL of a healthcare worker's current roles, with {user} for the ID; fetched on each token refresh")
 	return cli.Group("issuer", "Manage the identity providers whose ID tokens can be exchanged for user tokens", add,
 		showCommand(o, "show ISSUER", "Show a registered identity provider", issuerNames, &access.Issuer{}),
 		removeCommand(o, "remove ISSUER", "Stop trusting an identity provider; tokens already issued expire within ten minutes", issuerNames))
@@ -161,13 +156,17 @@ func accessIssuerCommand(o *adminapi.Operator) *cobra.Command {
 
 // accessOrganisationCommand returns the commands that manage organisations and their systems.
 func accessOrganisationCommand(o *adminapi.Operator) *cobra.Command {
-	var organisation access.Organisation
-	add := cli.Command("add ODS", "Register or replace an organisation and its systems", cobra.ExactArgs(1), func(ctx context.Context, args []string) error {
-		organisation.ODS = args[0]
-		return show(ctx, o, http.MethodPost, "organisations", organisation, &access.Organisation{})
-	})
-	add.Flags().StringVar(&organisation.Name, "name", "", "display name")
-	add.Flags().StringSliceVar(&organisation.ASIDs, "asid", nil, "12-digit system ID; repeatable, and replaces the current list")
+	var set settings
+	run := func(ctx context.Context, args []string) error {
+		fields := set.given()
+		fields["ods"] = args[0]
+		return register(ctx, o, "organisations", fields)
+	}
+	add := cli.Command("add ODS", "Register or update an organisation and its systems", cobra.ExactArgs(1), run)
+	add.Long = add.Short + ".\n\n" + keepsOthersHelp
+	set = newSettings(add.Flags())
+	set.text("name", "name", "display name")
+	set.list("asid", "asids", "12-digit system ID; repeatable, and replaces the current list")
 	return cli.Group("org", "Manage organisations and their systems (ASIDs)", add,
 		showCommand(o, "show ODS", "Show a registered organisation", organisationNames, &access.Organisation{}),
 		removeOrganisationCommand(o))
@@ -256,29 +255,33 @@ func accessSessionCommand(o *adminapi.Operator) *cobra.Command {
 }
 
 func accessLimitCommand(o *adminapi.Operator) *cobra.Command {
-	var rate string
-	var change struct {
-		Of   string                 `json:"of"`
-		Name string                 `json:"name,omitempty"`
-		To   quota.ApplicationLimit `json:"to"`
+	var set settings
+	var rate *string
+	var spike, weight *int
+	run := func(ctx context.Context, args []string) error {
+		parsed, err := quota.ParseRate(*rate)
+		if err != nil {
+			return cli.UsageError(err)
+		}
+		of, name := args[0], ""
+		if len(args) > 1 {
+			name = args[1]
+		}
+		limits := parsed != quota.Rate{} || *spike != 0 || *weight != 0
+		if of == "application" && limits {
+			if err := checkNames(ctx, o, NameArgs{application: name}); err != nil {
+				return err
+			}
+		}
+		to := set.given()
+		fields := map[string]any{"of": of, "name": name, "to": to}
+		if len(to) == 0 {
+			return unregister(ctx, o, "limits", fields)
+		}
+		return register(ctx, o, "limits", fields)
 	}
 	cmd := cli.Command("limit all|each|application|service|operation [NAME]",
-		"Set a rate limit for the cluster, an application, a service or an operation",
-		cobra.RangeArgs(1, 2), func(ctx context.Context, args []string) (err error) {
-			if change.To.Quota, err = quota.ParseRate(rate); err != nil {
-				return cli.UsageError(err)
-			}
-			change.Of = args[0]
-			if len(args) > 1 {
-				change.Name = args[1]
-			}
-			if change.Of == "application" && !change.To.IsZero() {
-				if err := checkNames(ctx, o, NameArgs{application: change.Name}); err != nil {
-					return err
-				}
-			}
-			return o.Call(ctx, http.MethodPost, "limits", change, &struct{}{})
-		})
+		"Set a rate limit for the cluster, an application, a service or an operation", cobra.RangeArgs(1, 2), run)
 	cmd.Long = `Set a rate limit.
 
   limit each --quota 300/1m --spike 15          default for every application
@@ -288,12 +291,16 @@ func accessLimitCommand(o *adminapi.Operator) *cobra.Command {
                                                 one operation, across all applications
   limit all --spike 1500                        all requests together
 
-Without flags, the limit is removed. Limits are cluster-wide and take effect within two seconds.
+Only the settings that the flags name change, and the command prints the result. --quota none,
+--spike 0 and --weight 0 each clear one setting. Without flags, the whole limit is removed.
+
+Limits are cluster-wide and take effect within two seconds.
 --quota is requests/interval (s, m, h or d) in fixed windows: 300/1m allows 300 requests in each
 clock minute. --spike is requests per second.`
-	cmd.Flags().StringVar(&rate, "quota", "", "requests/interval, such as 300/1m")
-	cmd.Flags().IntVar(&change.To.Spike, "spike", 0, "maximum requests per second")
-	cmd.Flags().IntVar(&change.To.Weight, "weight", 0, "the application's relative share of an overloaded node, from 1 to 100")
+	set = newSettings(cmd.Flags())
+	rate = set.text("quota", "quota", "requests/interval, such as 300/1m")
+	spike = set.number("spike", "spike", "maximum requests per second")
+	weight = set.number("weight", "weight", "the application's relative share of an overloaded node, from 1 to 100")
 	return cmd
 }
 

@@ -25,27 +25,36 @@ With FILE, or - for standard input, the command loads a CSV table: the ONS or NH
 the column "postcode" or "practice" and any of "authority", "ccg" and "country". Postcodes that the file does not list
 keep their areas. If a row is malformed, nothing is loaded.
 
-Without FILE, the command sets one postcode or practice, or removes its entry if no area is given.`
+Without FILE, the command sets one postcode or practice, and prints the result. Only the codes that the flags name
+change, and an empty value clears one. If no flag names a code, the command removes the entry.`
 
 func areaCommand(o *adminapi.Operator) *cobra.Command {
-	var r delivery.Request
-	cmd := cli.Command("area [FILE]", "Load a postcode file, or set the area of one postcode or practice", cobra.MaximumNArgs(1),
-		func(ctx context.Context, args []string) error {
-			if len(args) == 0 {
-				return o.Call(ctx, http.MethodPost, "events/area", r, &delivery.Response{})
-			}
-			if r.Postcode != "" || r.Practice != "" || r.Area != (events.Area{}) {
+	var set settings
+	var postcode, practice string
+	run := func(ctx context.Context, args []string) error {
+		fields := set.given()
+		removes := len(fields) == 0
+		if len(args) > 0 {
+			if postcode != "" || practice != "" || !removes {
 				return cli.UsageError(errors.New("events area: give either a file or flags for one postcode or practice"))
 			}
 			return loadAreas(ctx, o, args[0])
-		})
+		}
+		fields["postcode"], fields["practice"] = postcode, practice
+		if removes {
+			return unregister(ctx, o, "events/area", fields)
+		}
+		return register(ctx, o, "events/area", fields)
+	}
+	const short = "Load a postcode file, or set the area of one postcode or practice"
+	cmd := cli.Command("area [FILE]", short, cobra.MaximumNArgs(1), run)
 	cmd.Long = areaHelp
-	flags := cmd.Flags()
-	flags.StringVar(&r.Postcode, "postcode", "", "postcode, district or sector (\"LS1 6\", with its space)")
-	flags.StringVar(&r.Practice, "practice", "", "code of a practice")
-	flags.StringVar(&r.Authority, "authority", "", "code of the local authority")
-	flags.StringVar(&r.CCG, "ccg", "", "code of the commissioning group")
-	flags.StringVar(&r.Country, "country", "", "code of the country")
+	cmd.Flags().StringVar(&postcode, "postcode", "", "postcode, district or sector (\"LS1 6\", with its space)")
+	cmd.Flags().StringVar(&practice, "practice", "", "code of a practice")
+	set = newSettings(cmd.Flags())
+	set.text("authority", "authority", "code of the local authority")
+	set.text("ccg", "ccg", "code of the commissioning group")
+	set.text("country", "country", "code of the country")
 	return cmd
 }
 

@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"os"
 	"strings"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/term"
 
 	"vertebra/api/services/mailboxes"
 	"vertebra/cmd/vertebra/adminapi"
@@ -30,50 +32,66 @@ func MailboxCommand(p *cli.Program) *cobra.Command {
 	return cmd
 }
 
-func mailboxAddCommand(o *adminapi.Operator) *cobra.Command {
-	var m mailboxes.Mailbox
-	var secrets string
-	cmd := cli.Command("add ID --ods CODE", "Register or replace a mailbox; reads its password and shared key from a file or standard input",
-		cobra.ExactArgs(1), func(ctx context.Context, args []string) (err error) {
-			m.ID = args[0]
-			if m.Password, m.SharedKey, err = mailboxSecrets(o.Program, secrets); err == nil {
-				err = m.Check()
-			}
-			if err != nil {
-				return cli.UsageError(fmt.Errorf("mailbox add: %w", err))
-			}
-			return o.Call(ctx, http.MethodPost, "mailboxes", m, &struct{}{})
-		})
-	cmd.Long = `Register a mailbox, or replace the one with the same ID.
+const mailboxAddHelp = `Register a mailbox, or update the one with the same ID. A new mailbox needs --ods and its secrets.
 
-The password and the shared key are read from the first two lines of --secrets or standard
-input, to keep them out of process lists, shell history and logs. Surrounding white space is
-ignored.`
-	flags := cmd.Flags()
-	flags.StringVar(&m.ODS, "ods", "", "ODS code of the organisation that owns the mailbox")
-	flags.BoolVar(&m.Renamed, "renamed", false, "confirm that the owner's ODS code has changed; a mailbox must never change owner")
-	flags.StringVar(&m.Name, "name", "", "display name in directory lookups")
-	flags.StringVar(&m.Organisation, "organisation", "", "code of the parent organisation")
-	flags.StringVar(&m.BillingEntity, "billing-entity", "", "entity that is billed for the mailbox")
-	flags.StringSliceVar(&m.Receives, "receives", nil, "workflows that the mailbox is listed as receiving; * means all")
-	flags.StringSliceVar(&m.Sends, "sends", nil, "workflows that the mailbox may send to a built-in service, or with --strict to any mailbox; * means all")
-	flags.BoolVar(&m.Strict, "strict", false, "send and receive only the workflows listed")
-	flags.BoolVar(&m.Service, "service", false, "the mailbox is read by a built-in service")
-	flags.StringVar(&secrets, "secrets", "", "file with the password and the shared key on separate lines (default standard input)")
-	_ = cmd.MarkFlagRequired("ods") // fails only for an undefined flag
+` + keepsOthersHelp + `
+
+The password and the shared key are read from the first two lines of --secrets or of standard input,
+to keep them out of process lists, shell history and logs. Surrounding white space is ignored. If
+standard input is empty or a terminal, the mailbox keeps its secrets; use --secrets - to type them.`
+
+func mailboxAddCommand(o *adminapi.Operator) *cobra.Command {
+	var set settings
+	var secrets string
+	run := func(ctx context.Context, args []string) error {
+		fields := set.given()
+		fields["mailbox_id"] = args[0]
+		password, sharedKey, err := mailboxSecrets(o.Program, secrets)
+		if err != nil {
+			return cli.UsageError(fmt.Errorf("mailbox add: %w", err))
+		}
+		if password != "" {
+			fields["password"], fields["shared_key"] = password, sharedKey
+		}
+		return register(ctx, o, "mailboxes", fields)
+	}
+	const short = "Register or update a mailbox; reads its password and shared key from a file or standard input"
+	cmd := cli.Command("add ID", short, cobra.ExactArgs(1), run)
+	cmd.Long = mailboxAddHelp
+	set = newSettings(cmd.Flags())
+	set.text("ods", "ods_code", "ODS code of the organisation that owns the mailbox")
+	set.toggle("renamed", "renamed", "confirm that the owner's ODS code has changed; a mailbox must never change owner")
+	set.text("name", "mailbox_name", "display name in directory lookups")
+	set.text("organisation", "org_code", "code of the parent organisation")
+	set.text("billing-entity", "billing_entity", "entity that is billed for the mailbox")
+	set.list("receives", "receives", "workflows that the mailbox is listed as receiving; * means all")
+	set.list("sends", "sends",
+		"workflows that the mailbox may send to a built-in service, or with --strict to any mailbox; * means all")
+	set.toggle("strict", "strict", "send and receive only the workflows listed")
+	set.toggle("service", "service", "the mailbox is read by a built-in service")
+	cmd.Flags().StringVar(&secrets, "secrets", "",
+		"file with the password and the shared key on separate lines (default standard input)")
 	return cmd
 }
 
-// mailboxSecrets reads the password and the shared key.
+// mailboxSecrets reads the password and the shared key from a file, or from standard input if that is "-" or "". In the
+// last case they are optional, and both are empty if the operator has supplied none.
 func mailboxSecrets(p *cli.Program, file string) (password, sharedKey string, err error) {
+	optional := file == ""
+	if in, ok := p.Stdin.(*os.File); ok && optional && term.IsTerminal(int(in.Fd())) {
+		return "", "", nil
+	}
 	var text []byte
-	if file != "" {
+	if file != "" && file != "-" {
 		text, err = textfile.Read(file)
 	} else if text, err = textfile.ReadAll(p.Stdin); err != nil {
 		err = fmt.Errorf("standard input %w", err)
 	}
 	if err != nil {
 		return "", "", err
+	}
+	if optional && len(text) == 0 {
+		return "", "", nil
 	}
 	lines := textfile.Lines(text)
 	if len(lines) < 2 || lines[0] == "" || lines[1] == "" {

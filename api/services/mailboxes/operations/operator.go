@@ -18,27 +18,37 @@ const maxMailboxBytes = 256 << 10
 // adminCalls returns the service's admin endpoints:
 //
 //	POST   /admin/v1/mailboxes {"mailbox_id": "...", ...}   registers or replaces a mailbox
+//	PATCH  /admin/v1/mailboxes {"mailbox_id": "...", ...}   registers a mailbox, or changes the given settings
 //	GET    /admin/v1/mailboxes?ods=&id=                     lists the mailboxes after that one, without secrets
 //	DELETE /admin/v1/mailboxes?id=                          removes a mailbox
 func (s *Server) adminCalls() []service.AdminCall {
-	return []service.AdminCall{
-		{Pattern: "POST /admin/v1/mailboxes", MaxBodyBytes: maxMailboxBytes, Handle: s.register},
-		{Pattern: "GET /admin/v1/mailboxes", Handle: s.addresses},
-		{Pattern: "DELETE /admin/v1/mailboxes", Handle: s.remove},
-	}
+	return append(service.RegistrationCalls("/admin/v1/mailboxes", maxMailboxBytes, s.register),
+		service.AdminCall{Pattern: "GET /admin/v1/mailboxes", Handle: s.addresses},
+		service.AdminCall{Pattern: "DELETE /admin/v1/mailboxes", Handle: s.remove})
 }
 
-func (s *Server) register(ctx context.Context, _ url.Values, body io.Reader) (any, error) {
+// register stores a mailbox, and returns its registration without the secrets.
+func (s *Server) register(ctx context.Context, change service.Registration[mailboxes.Mailbox]) (any, error) {
+	id := change.Sent.ID
+	service.AdminAudit(ctx).SetTarget(id)
 	var m mailboxes.Mailbox
-	if err := service.DecodeOperation(body, &m); err != nil {
-		return nil, err
-	}
-	err := s.env.Store.Update(ctx, mailboxes.RegistrySubject(m.ID), func(tx *txn.Tx) error { return mailboxes.Register(tx, m) })
-	return struct{}{}, service.AsBadOperation(err, mailboxes.ErrBadMailbox)
+	err := s.env.Store.Update(ctx, mailboxes.RegistrySubject(id), func(tx *txn.Tx) error {
+		stored, _, err := mailboxes.Find(tx, id)
+		if err != nil {
+			return err
+		}
+		if m, err = change.Apply(stored); err != nil {
+			return err
+		}
+		return mailboxes.Register(tx, m)
+	})
+	m.Password, m.SharedKey, m.Renamed = "", "", false
+	return m, service.AsBadOperation(err, mailboxes.ErrBadMailbox)
 }
 
 func (s *Server) remove(ctx context.Context, query url.Values, _ io.Reader) (any, error) {
 	id := query.Get("id")
+	service.AdminAudit(ctx).SetTarget(id)
 	err := s.env.Store.Update(ctx, mailboxes.RegistrySubject(id), func(tx *txn.Tx) error { return mailboxes.Remove(tx, id) })
 	if errors.Is(err, mailboxes.ErrNoMailbox) {
 		return nil, &service.NoSuchObjectError{Reason: "there is no such mailbox"}
