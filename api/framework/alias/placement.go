@@ -142,7 +142,7 @@ func (p *Placement) Next(now time.Time) (Step, bool) {
 	switch p.phase {
 	case phaseTake:
 		p.ours.Until = now.Add(p.wait + Hold)
-		return Step{Subject: p.name.Subject(), Func: txn.Repeatable(p.take), Wait: p.wait}, true
+		return Step{Subject: p.name.Subject(), Func: txn.Repeatable(p.take), Wait: p.wait, Prepares: true}, true
 	case phaseFence:
 		return Step{Subject: p.held.Person, Request: p.spec.Request, Func: txn.Repeatable(func(tx *txn.Tx) error {
 			return fence(tx, p.name, *p.held, p.spec.Exists, now)

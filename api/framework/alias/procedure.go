@@ -15,6 +15,8 @@ type Step struct {
 	Func    txn.Func
 	// Wait is the delay before the step.
 	Wait time.Duration
+	// Prepares marks a step that changes nothing a client can see, and so needs no receipt for the audit log.
+	Prepares bool
 }
 
 // Rule runs the step once and returns its mutation. It has the signature that the cluster expects.

@@ -138,3 +138,15 @@ func NewRequestID(application, method, path, id string, body []byte) record.Requ
 	}
 	return record.RequestID(h.Sum(nil))
 }
+
+type preparationKey struct{}
+
+// Preparing returns a context for transactions that only prepare or clean up a request's change, such as those that
+// store the pieces of an upload. Any other transaction of a request that writes can carry a receipt, from which the
+// request's audit entry is recovered if its node is lost.
+func Preparing(ctx context.Context) context.Context {
+	return context.WithValue(ctx, preparationKey{}, true)
+}
+
+// IsPreparing reports whether a context derives from one of [Preparing].
+func IsPreparing(ctx context.Context) bool { return ctx.Value(preparationKey{}) != nil }

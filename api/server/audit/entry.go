@@ -25,6 +25,9 @@ type Entry struct {
 	Service, Operation string
 	// Changes is true if the operation can modify data.
 	Changes bool
+	// If set, Change is the number that joins the entry to the receipts of its change. The entries of a batch share one
+	// for each operation. It requires cluster version 45.
+	Change uint64
 	// Kinds are the kinds of record that a Locator read returned. It is empty for all other operations.
 	Kinds Kinds
 	// Subjects lists the patients whose data was read or requested.
@@ -62,8 +65,8 @@ const (
 	maxText = 256
 	// maxSubjects limits the patients in one frame. An entry with more is split across frames.
 	maxSubjects = 64
-	// entryVersion is the current encoding of entries.
-	entryVersion = 1
+	// entryVersion is the encoding of an entry without a Change. That of numberedVersion continues with the number.
+	entryVersion, numberedVersion = 1, 2
 	// aboutMark encloses About, which is stored in front of Source. Most entries have none, and no address has the mark.
 	aboutMark = "\x00"
 )
@@ -100,7 +103,11 @@ func appendEntry(b []byte, e *Entry, subjects []record.Subject) []byte {
 	if e.Changes {
 		flags |= 1
 	}
-	b = append(b, entryVersion, flags)
+	version := byte(entryVersion)
+	if e.Change != 0 {
+		version = numberedVersion
+	}
+	b = append(b, version, flags)
 	for _, s := range e.texts() {
 		if s == &e.Source && e.About != "" {
 			b = appendText(b, aboutMark+string(e.About)+aboutMark+e.Source)
@@ -112,6 +119,9 @@ func appendEntry(b []byte, e *Entry, subjects []record.Subject) []byte {
 	b = binary.AppendUvarint(b, uint64(len(subjects)))
 	for _, s := range subjects {
 		b = appendText(b, s)
+	}
+	if e.Change != 0 { // it comes last, so that consecutive entries keep their common prefix
+		b = binary.BigEndian.AppendUint64(b, e.Change)
 	}
 	return b
 }
@@ -136,8 +146,24 @@ func decodeEntry(b []byte) (e Entry, err error) {
 	for range n {
 		e.Subjects = append(e.Subjects, record.Subject(c.Bytes()))
 	}
-	if version != entryVersion || c.Bad || len(c.Rest) > 0 {
+	if version == numberedVersion {
+		e.Change = readChange(&c)
+	} else if version != entryVersion {
+		c.Fail()
+	}
+	if c.Bad || len(c.Rest) > 0 {
 		return Entry{}, ErrCorrupt
 	}
 	return e, nil
+}
+
+// readChange reads the number of a change, which is never zero. It has a fixed width, because a node's numbers differ
+// only in their last bytes and so compress well.
+func readChange(d *record.Decoder) uint64 {
+	var number [8]byte
+	copy(number[:], d.Take(len(number)))
+	if number == [8]byte{} {
+		d.Fail()
+	}
+	return binary.BigEndian.Uint64(number[:])
 }

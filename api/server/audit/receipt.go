@@ -13,6 +13,7 @@ import (
 
 // A change is replicated at once, but its entry only when the node's log is next shipped. The change therefore carries
 // a receipt: a copy of the entry as far as it is known, from which the entry is recovered if the node's log is lost.
+// Both have the same Entry.Change, by which recovery knows whether the entry has arrived.
 
 // Recovered is the Code of an entry that was made from a receipt.
 const Recovered = "RECOVERED"
@@ -31,6 +32,9 @@ func TagOf(log string) (tag LogTag) {
 func NewReceipt(log LogTag, e *Entry, subjects []record.Subject) []byte {
 	const usualBytes = 128
 	b := binary.AppendVarint(append(make([]byte, 0, usualBytes), log[:]...), e.Time)
+	if e.Change != 0 {
+		b = binary.BigEndian.AppendUint64(append(b, changeMark), e.Change)
+	}
 	for _, s := range e.texts() {
 		b = appendPacked(b, *s)
 	}
@@ -48,6 +52,10 @@ func ParseReceipt(receipt []byte, log LogTag) (_ Entry, found bool, err error) {
 	}
 	d := record.Decoder{Rest: rest}
 	e := Entry{Time: d.Varint(), Changes: true}
+	if rest, numbered := bytes.CutPrefix(d.Rest, []byte{changeMark}); numbered {
+		d.Rest = rest
+		e.Change = readChange(&d)
+	}
 	for _, s := range e.texts() {
 		*s = readPacked(&d)
 	}
@@ -68,6 +76,8 @@ const (
 	packedNumber
 	packedUUID
 	packedUpperUUID
+	// changeMark precedes the number of the change, if the receipt has one. No text begins with it.
+	changeMark
 
 	numberCharacters = "0123456789.:"
 	// noCharacter fills the last byte of a number.

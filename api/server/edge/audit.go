@@ -47,6 +47,8 @@ type auditState struct {
 	auditRequestID string
 	// batched is set if the entry is written with the rest of its batch.
 	batched bool
+	// change is the number that joins the entry of a write to its receipts, or 0.
+	change uint64
 	// kinds are the kinds of record that a Locator read returned.
 	kinds audit.Kinds
 
@@ -162,7 +164,10 @@ func (e *Edge) entryOfCaller(x *Exchange, op operation) audit.Entry {
 	entry := audit.Entry{
 		Time: e.cluster.Now().UnixMicro(), Service: op.service, Operation: op.name, Changes: op.effect == writes,
 		Request: cmp.Or(x.auditRequestID, from.header(headerRequestID)), Source: from.source(e.balancers),
-		Reason: cmp.Or(x.reason, from.header(headerReason)),
+		Reason: cmp.Or(x.reason, from.header(headerReason)), Change: x.change,
+	}
+	if x.object != "" {
+		entry.Operation += " " + x.object
 	}
 	if x.caller != nil {
 		entry.Mode, entry.Application, entry.User = string(x.caller.Mode), x.caller.Application, x.caller.User

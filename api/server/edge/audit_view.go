@@ -46,7 +46,7 @@ func (w auditedCluster) View(ctx context.Context, subject record.Subject, f clus
 func (w auditedCluster) Update(ctx context.Context, subject record.Subject, request record.RequestID, rule func(record.Reader) (record.Mutation, error)) (Commit, error) {
 	auditSubject(ctx, subject)
 	rule = auditedRule(ctx, subject, rule)
-	if a := authorFor(ctx, subject); a != nil {
+	if a := authorOf(ctx); a != nil {
 		return a.update(ctx, w.Cluster, subject, request, rule)
 	}
 	return w.Cluster.Update(ctx, subject, request, rule)
@@ -58,7 +58,7 @@ func (w auditedCluster) UpdateAll(ctx context.Context, asks []Transaction) []Tra
 		auditSubject(ctx, ask.Subject)
 		asks[i].Rule = auditedRule(ctx, ask.Subject, ask.Rule)
 	}
-	if a := authorFor(ctx, ""); a != nil {
+	if a := authorOf(ctx); a != nil {
 		a.shareReceipts(w.Cluster, asks)
 	}
 	results := w.Cluster.UpdateAll(ctx, asks)

@@ -163,6 +163,7 @@ func (s *batches) doAll(ctx context.Context, hands *workerPool, name string, tas
 	for i := range tasks {
 		tasks[i].inBatch(origin)
 	}
+	s.edge.numberChanges(tasks)
 	began := time.Now()
 	s.runGroups(hands, s.groupTasks(tasks), func(l taskGroup) { s.runGroup(ctx, l, tasks, results, made, began) })
 	calls := make([]*call, len(tasks))

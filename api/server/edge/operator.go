@@ -79,9 +79,6 @@ func (o operators) accounted(calls http.Handler) http.Handler {
 		}
 		resp := &auditingWriter{ResponseWriter: w, refusal: e.errorJSON, account: func(status int) error {
 			x.status = status
-			if x.object != "" {
-				op.name += " " + x.object
-			}
 			return e.writeAudit(x, op, nil)
 		}}
 		if err := e.audit.Ready(); err != nil {

@@ -171,6 +171,8 @@ func (c *routeCall) serve(ctx context.Context, route service.Route) error {
 			return err
 		}
 	}
+	// What the service stores to authenticate the caller, such as a nonce, is not the request's change.
+	ctx = c.on.edge.withAuthor(ctx, c.Exchange, c.operation)
 	if route.Streams {
 		return resp(ctx)
 	}

@@ -278,7 +278,11 @@ func (s *serviceHost) AuditRead(operation string, caller access.Caller, people [
 func (s *serviceHost) AuditWrite(ctx context.Context, operation string, caller access.Caller,
 	people []record.Subject) (context.Context, error) {
 	entry := s.entryFor(operation, writes, caller, people)
-	return s.edge.withEntry(ctx, entry), s.account(entry)
+	if len(entry.Subjects) == 0 { // there is no entry to recover
+		return ctx, nil
+	}
+	ctx = s.edge.withEntry(ctx, &entry)
+	return ctx, s.account(entry)
 }
 
 // AuditErasure implements service.Server.

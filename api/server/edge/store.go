@@ -120,7 +120,11 @@ func (s *store) RunProcedure(ctx context.Context, p alias.Procedure) error {
 				return err
 			}
 		}
-		p.OnResult(s.UpdateOnce(ctx, step.Subject, step.Request, step.Func))
+		stepCtx := ctx
+		if step.Prepares {
+			stepCtx = service.Preparing(ctx)
+		}
+		p.OnResult(s.UpdateOnce(stepCtx, step.Subject, step.Request, step.Func))
 	}
 }
 

@@ -137,7 +137,7 @@ func (s *server) hold(ctx context.Context, c *call, booking state) (id string, e
 			return err
 		})
 		if err == nil {
-			err = c.Store().Update(ctx, key.Subject, txn.Repeatable(rule))
+			err = c.Store().Update(service.Preparing(ctx), key.Subject, txn.Repeatable(rule))
 		}
 		if !errors.Is(err, errHeld) {
 			return id, err

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strings"
 	"time"
 
 	"vertebra/api/framework/txn"
@@ -35,8 +34,8 @@ const (
 // The first node that is not lost does the latter. Each step may be repeated, by any node:
 //
 //  1. Collect the log's receipts since its Anchor.CompleteTo from the outcomes of all shards.
-//  2. Drop those for which the shards have an entry.
-//  3. Append the others to this node's log, and wait until they have been shipped.
+//  2. Drop those whose number is in an entry that the shards have.
+//  3. Append one entry for each remaining number to this node's log, and wait until they have been shipped.
 //  4. Mark the anchor as recovered.
 func (s *Shipper) recoverEntries(ctx context.Context, started time.Time) {
 	if s.Cluster.Snapshots() == nil {
@@ -162,7 +161,7 @@ func (s *Shipper) recoverLog(ctx context.Context, log string, completeTo, until 
 	if err != nil {
 		return err
 	}
-	if entries, err = s.withoutLogged(ctx, log, entries); err != nil {
+	if entries, err = s.withoutLogged(ctx, log, entries, until); err != nil {
 		return err
 	}
 	if len(entries) == 0 {
@@ -230,59 +229,28 @@ func (s *Shipper) receipts(ctx context.Context, log string, from, until int64) (
 	return entries, err
 }
 
-// change identifies a request's access to one patient, or to none, in both its receipt and its entry.
-type change struct {
-	subject                                        record.Subject
-	application, user, service, operation, request string
-}
-
-func changeOf(e *audit.Entry, subject record.Subject) change {
-	operation := e.Operation
-	if words := strings.SplitN(operation, " ", 3); len(words) == 3 { // an operator's entry names its object at the end
-		operation = words[0] + " " + words[1]
-	}
-	return change{subject, e.Application, e.User, e.Service, operation, e.Request}
-}
-
-// withoutLogged removes from a log's receipts, which are in order of time, what the shards have an entry for. A receipt
-// is made before the change, and so is never later than its entry.
-func (s *Shipper) withoutLogged(ctx context.Context, log string, receipts []audit.Entry) ([]audit.Entry, error) {
+// withoutLogged returns the entries that the shards lack for a log's receipts, which are in order of time. The run of
+// the node that made the receipts had ended by until.
+func (s *Shipper) withoutLogged(ctx context.Context, log string, receipts []audit.Entry,
+	until int64) ([]audit.Entry, error) {
 	if len(receipts) == 0 {
 		return nil, nil
 	}
+	// A receipt is made before its change, and so is never later than its entry.
 	q := audit.Query{
 		From: time.UnixMicro(receipts[0].Time), To: time.UnixMicro(receipts[len(receipts)-1].Time).Add(longestRequest),
 	}
-	latest := map[change]int64{}
+	logged := loggedChanges{}
 	stored := &Archive{Cluster: s.Cluster, Objects: s.Objects}
 	err := stored.each(ctx, q, []record.Subject{""}, func(r *audit.Record) error {
-		if !r.Changes || r.Log != log && r.Code != audit.Recovered {
-			return nil
-		}
-		for _, subject := range append([]record.Subject{""}, r.Subjects...) {
-			c := changeOf(&r.Entry, subject)
-			latest[c] = max(latest[c], r.Time)
+		isOwn := r.Log == log && r.Time < until
+		if r.Changes && (isOwn || r.Code == audit.Recovered) {
+			logged.add(&r.Entry)
 		}
 		return nil
 	})
 	if err != nil {
 		return nil, err
 	}
-	var missing []audit.Entry
-	for _, e := range receipts {
-		isLogged := func(subject record.Subject) bool {
-			c := changeOf(&e, subject)
-			logged := latest[c] >= e.Time
-			latest[c] = max(latest[c], e.Time) // a request may have several receipts
-			return logged
-		}
-		if len(e.Subjects) == 0 && isLogged("") {
-			continue
-		}
-		named := len(e.Subjects)
-		if e.Subjects = slices.DeleteFunc(e.Subjects, isLogged); named == 0 || len(e.Subjects) > 0 {
-			missing = append(missing, e)
-		}
-	}
-	return missing, nil
+	return logged.missing(receipts), nil
 }

@@ -266,7 +266,11 @@ func (s *messagesServer) PublishMessage(ctx context.Context, r *vertebrav1.Publi
 			warnings = cmp.Or(warnings, warning) // only one hook keeps each kind of message
 		}
 		for _, piece := range p.Pieces(id, s.env.Now()) {
-			if err := s.env.Store.Update(ctx, subject, txn.Repeatable(func(tx *txn.Tx) error { tx.Put(piece); return nil })); err != nil {
+			put := func(tx *txn.Tx) error {
+				tx.Put(piece)
+				return nil
+			}
+			if err := s.env.Store.Update(service.Preparing(ctx), subject, txn.Repeatable(put)); err != nil {
 				return fhir.Response{}, err
 			}
 		}

@@ -228,8 +228,8 @@ func (s *Server) storeMessage(ctx context.Context, m mailboxes.Message, body *co
 	}
 	m.ID = mailboxes.MessageID(m.To, own)
 	m = m.WithContentSubject()
-	err = s.updateWithRetry(ctx, mailboxes.SubjectOf(m.ID, m.To), func(tx *txn.Tx) error { return mailboxes.Begin(tx, m, now) })
-	if err != nil {
+	begin := func(tx *txn.Tx) error { return mailboxes.Begin(tx, m, now) }
+	if err := s.updateWithRetry(service.Preparing(ctx), mailboxes.SubjectOf(m.ID, m.To), begin); err != nil {
 		return m, err
 	}
 	return s.upload(ctx, m, 1, body, name)
@@ -249,7 +249,7 @@ func (s *Server) upload(ctx context.Context, m mailboxes.Message, n int, body *c
 	if err != nil {
 		clean, cancel := context.WithTimeout(context.WithoutCancel(ctx), discardTime)
 		defer cancel()
-		_ = s.updateWithRetry(clean, u.Message.ContentSubject(), u.Discard)
+		_ = s.updateWithRetry(service.Preparing(clean), u.Message.ContentSubject(), u.Discard)
 	}
 	return m, err
 }
@@ -273,9 +273,9 @@ func (s *Server) uploadBody(ctx context.Context, u mailboxes.Upload, body *conte
 	return m, err
 }
 
-// uploadStep runs one transaction of an upload. done reports that the chunk is already complete.
+// uploadStep runs one transaction that prepares the commit of a chunk. done reports that the chunk is already complete.
 func (s *Server) uploadStep(ctx context.Context, u mailboxes.Upload, step func(*txn.Tx) (bool, error)) (done bool, err error) {
-	err = s.updateWithRetry(ctx, u.Message.ContentSubject(), func(tx *txn.Tx) (err error) {
+	err = s.updateWithRetry(service.Preparing(ctx), u.Message.ContentSubject(), func(tx *txn.Tx) (err error) {
 		done, err = step(tx)
 		return err
 	})
