@@ -117,7 +117,7 @@ func (c *counter) visit(ctx context.Context, p *person) error {
 		return err
 	}
 	c.tested, c.practice = c.tested[:0], ""
-	counted := false
+	counted, member := false, uint64(0)
 	for group, populations := range c.groups {
 		for population, conditions := range populations {
 			if belongs, err := c.meets(ctx, p, conditions); err != nil {
@@ -128,7 +128,10 @@ func (c *counter) visit(ctx context.Context, p *person) error {
 			if err := c.test(ctx, p, "Patient"); err != nil {
 				return err
 			}
-			if !c.tally.Add(c.practice, group, population) {
+			if !counted && c.x.Evaluation.Noisy {
+				member = memberHash(c.x.pseudonyms, p.number)
+			}
+			if !c.tally.Add(c.practice, group, population, member) {
 				return errTooManyPractices
 			}
 			counted = true

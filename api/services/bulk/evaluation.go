@@ -3,6 +3,7 @@ package bulk
 import (
 	"cmp"
 	"context"
+	"hash/fnv"
 	"maps"
 	"net/url"
 	"slices"
@@ -15,6 +16,7 @@ import (
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/people"
 	"vertebra/api/services/bulk/measure"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -29,6 +31,18 @@ type evaluation struct {
 	URL     string          `json:"url"`
 	Groups  []measure.Group `json:"groups"`
 	Period  measure.Period  `json:"period"`
+	// Noisy means that the report's counts get noise. It requires cluster version 45, because the tally is then longer.
+	Noisy bool `json:"noisy,omitempty"`
+}
+
+// The noise derives from IDs of the domain under these names. They are no resource types, so no export has those IDs.
+const noiseMemberType, noiseSecretType = "audit member", "audit noise"
+
+// memberHash returns the keyed hash by which a patient contributes to the noise of a report.
+func memberHash(domain Pseudonyms, n fhir.Number) uint64 {
+	hash := fnv.New64a()
+	hash.Write([]byte(domain.ID(noiseMemberType, string(n))))
+	return hash.Sum64()
 }
 
 // auditDomain returns the domain of a caller that may use clinical audits. Comparing reports can reveal a patient, so
@@ -134,6 +148,8 @@ func (s *server) evaluateMeasure(ctx context.Context, c call) error {
 		return err
 	}
 	e := &evaluation{Measure: m.ID, URL: c.canonical(m), Groups: m.Groups, Period: period}
+	// The sandbox's patients are synthetic, and developers check its reports against counts that they know.
+	e.Noisy = !s.env.Sandbox && s.env.Supports(versions.Release11)
 	return s.begin(ctx, c, body, order{Domain: domain, Purpose: auditPurpose, Types: e.types(), Evaluation: e}, m.ID)
 }
 
@@ -181,6 +197,13 @@ func (s *server) sendReport(ctx context.Context, c call, j jobState, o order) er
 	}
 	c.Audit().SetReason("report of " + o.auditReason(j.ID))
 	report := measure.Report{ID: j.ID, Measure: o.Evaluation.URL, Date: j.Began, Period: o.Evaluation.Period, Tally: tally}
+	if o.Evaluation.Noisy {
+		domain, err := s.config.Domain(ctx, s.env, o.Domain, nil)
+		if err != nil {
+			return err
+		}
+		report.Secret = []byte(domain.ID(noiseSecretType, ""))
+	}
 	// A national report takes longer than the request's timeout. A write fails if the client disconnects or stalls.
 	out := &pacedWriter{ctx: context.WithoutCancel(ctx), call: c, scheduler: s.env.Scheduler, since: time.Now()}
 	j.setExpires(c)

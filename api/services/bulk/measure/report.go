@@ -21,6 +21,8 @@ type Report struct {
 	Date   time.Time
 	Period Period
 	Tally  *Tally
+	// If set, Secret is the key of the noise that is added to the counts. No client may know it.
+	Secret []byte
 }
 
 // Write streams a batch-response Bundle that contains the MeasureReport.
@@ -32,11 +34,11 @@ func (r Report) Write(to io.Writer) error {
 		`"date":%q,"period":{"start":%q,"end":%q},"group":[`,
 		quote(r.ID), quote(r.Measure), r.Date.UTC().Format(time.RFC3339), first, last)
 	practices := r.Tally.practices()
-	for i := range r.Tally.groups {
+	for i, g := range r.Tally.groups {
 		if i > 0 {
 			fmt.Fprint(w, ",")
 		}
-		if err := r.Tally.writeGroup(w, i, practices); err != nil {
+		if err := r.Tally.writeGroup(w, i, practices, newNoise(r.Secret, r.Period, g)); err != nil {
 			return err
 		}
 	}
@@ -44,12 +46,13 @@ func (r Report) Write(to io.Writer) error {
 	return w.Flush()
 }
 
-func (t *Tally) writeGroup(w io.Writer, index int, practices []string) error {
-	var total counts
+func (t *Tally) writeGroup(w io.Writer, index int, practices []string, noise noise) error {
+	var total cell
 	for _, row := range t.rows {
-		for population, n := range row[index] {
-			total[population] += n
+		for population, n := range row[index].counts {
+			total.counts[population] += n
 		}
+		total.members += row[index].members
 	}
 	g, b := t.groups[index], []byte("{")
 	if g.ID != "" {
@@ -58,12 +61,14 @@ func (t *Tally) writeGroup(w io.Writer, index int, practices []string) error {
 	if g.Code != "" {
 		b = fmt.Appendf(b, `"code":%s,`, g.Code)
 	}
-	b = total.appendRounded(b)
+	b = noise.apply(total).appendRounded(b)
 	if g.Stratifier != "" {
 		b = fmt.Appendf(b, `,"stratifier":[{"code":[%s]`, g.Stratifier)
 		before, after := `,"stratum":[`, "}]" // FHIR allows no empty list
 		for _, practice := range practices {
-			if c := t.rows[practice][index]; c[Initial] > 0 {
+			// Noise also decides whether a stratum of one or two patients is listed, or the list would be an exact count.
+			exact := t.rows[practice][index]
+			if c := noise.apply(exact); exact.counts[Initial] > 0 && c[Initial] > 0 {
 				b = c.appendRounded(fmt.Appendf(b, `%s{"value":{"text":%s},`, before, quote(practice)))
 				if _, err := w.Write(append(b, '}')); err != nil {
 					return err

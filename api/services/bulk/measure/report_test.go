@@ -40,7 +40,7 @@ func TestSmallNumbersAreProtected(t *testing.T) {
 		{1, 0, 0}: "[5,0,0]", {2, 1, 0}: "[5,5]masked", {7, 7, 7}: "[5,5]masked", {8, 8, 0}: "[10,10,0]0",
 		{13, 12, 1}: "[15,10,5]0.5", {22, 18, 17}: "[20,20,15]0.75", {90_000_003, 8, 8}: "[90000005,10,10]1",
 	} {
-		g := reportOf(t, &Tally{[]Group{stratified}, map[string][]counts{"A1": {c}}}).Get("0")
+		g := reportOf(t, &Tally{[]Group{stratified}, map[string][]cell{"A1": {{counts: c}}}}).Get("0")
 		if total, stratum := figures(g), figures(g.Get("stratifier.0.stratum.0")); total != want || stratum != want {
 			t.Errorf("%v: got %s and %s, want %s", c, total, stratum, want)
 		}
@@ -50,8 +50,8 @@ func TestSmallNumbersAreProtected(t *testing.T) {
 func TestTotalsAndStrata(t *testing.T) {
 	tally := NewTally([]Group{stratified, {}, stratified})
 	for _, practice := range []string{"C1", "", "A1"} {
-		tally.Add(practice, 0, Initial)
-		tally.Add(practice+"0", 1, Initial)
+		tally.Add(practice, 0, Initial, 0)
+		tally.Add(practice+"0", 1, Initial, 0)
 	}
 	groups := reportOf(t, tally)
 	for path, want := range map[string]string{
@@ -86,12 +86,12 @@ func (w *largestWrite) Write(b []byte) (int, error) {
 func TestFullTally(t *testing.T) {
 	tally, rng := NewTally([]Group{stratified, {}}), rand.New(rand.NewPCG(1, 2))
 	for i := range maxPractices {
-		tally.row(fmt.Sprint("A", i))[0] = counts{rng.Uint32N(4500), rng.Uint32N(100), rng.Uint32N(10)}
+		tally.row(fmt.Sprint("A", i))[0] = cell{counts{rng.Uint32N(4500), rng.Uint32N(100), rng.Uint32N(10)}, rng.Uint64()}
 	}
-	if !tally.Add("", 0, Initial) || !tally.Add("A1", 0, Initial) || !tally.Add("B1", 1, Initial) {
+	if !tally.Add("", 0, Initial, 0) || !tally.Add("A1", 0, Initial, 0) || !tally.Add("B1", 1, Initial, 0) {
 		t.Error("a full tally rejects a patient who adds no practice")
 	}
-	if tally.Add("B1", 0, Initial) {
+	if tally.Add("B1", 0, Initial, 0) {
 		t.Error("a full tally accepts another practice")
 	}
 	checkRoundTrip(t, tally)
@@ -102,7 +102,7 @@ func TestFullTally(t *testing.T) {
 }
 
 func FuzzReadTally(f *testing.F) {
-	for _, text := range []string{"A1 3 2 1\nnone 1 0 0\n", "A1 3 2 1", "A1 3 2\n", "A1 3 2 -1\n"} {
+	for _, text := range []string{"A1 3 2 1\nnone 1 0 0\n", "A1 3 2 1", "A1 3 2\n", "A1 3 2 -1\n", "A1 3 2 1 77\n"} {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {

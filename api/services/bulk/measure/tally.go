@@ -23,31 +23,43 @@ var errCorrupt = errors.New("measure: the stored tally is corrupt")
 // counts holds the true size of each population of a group.
 type counts [populations]uint32
 
+// cell is what a tally knows about one group in one practice.
+type cell struct {
+	counts
+	// members is the sum of the keyed hashes of the initial population's patients, from which the noise derives.
+	members uint64
+}
+
 // Tally holds the true counts of a Measure's groups by practice. It is not safe for concurrent use.
 type Tally struct {
 	groups []Group
-	// rows has each practice's counts by group. A group without a stratifier counts everyone under noPractice.
-	rows map[string][]counts
+	// rows has each practice's cells by group. A group without a stratifier counts everyone under noPractice.
+	rows map[string][]cell
 }
 
 // NewTally returns an empty tally.
-func NewTally(groups []Group) *Tally { return &Tally{groups, map[string][]counts{}} }
+func NewTally(groups []Group) *Tally { return &Tally{groups, map[string][]cell{}} }
 
-// Add counts a patient in a population of a group. The practice is an ODS code, or empty. Add reports false, and counts
-// nothing, if the practice would be the 20,001st.
-func (t *Tally) Add(practice string, group, population int) bool {
+// Add counts a patient in a population of a group. The practice is an ODS code, or empty. member is a keyed hash of the
+// patient, or 0 if the report will have no noise. Add reports false, and counts nothing, if the practice would be the
+// 20,001st.
+func (t *Tally) Add(practice string, group, population int, member uint64) bool {
 	if practice == "" || t.groups[group].Stratifier == "" {
 		practice = noPractice
 	}
 	row := t.row(practice)
-	if row != nil {
-		row[group][population]++
+	if row == nil {
+		return false
 	}
-	return row != nil
+	row[group].counts[population]++
+	if population == Initial {
+		row[group].members += member
+	}
+	return true
 }
 
-// row returns a practice's counts, which it creates if necessary. It returns nil if the tally is full.
-func (t *Tally) row(practice string) []counts {
+// row returns a practice's cells, which it creates if necessary. It returns nil if the tally is full.
+func (t *Tally) row(practice string) []cell {
 	if row, found := t.rows[practice]; found {
 		return row
 	}
@@ -58,23 +70,29 @@ func (t *Tally) row(practice string) []counts {
 	if practices == maxPractices && practice != noPractice {
 		return nil
 	}
-	row := make([]counts, len(t.groups))
+	row := make([]cell, len(t.groups))
 	t.rows[strings.Clone(practice)] = row // the code may be part of a much larger string
 	return row
 }
 
 func (t *Tally) practices() []string { return slices.Sorted(maps.Keys(t.rows)) }
 
-// Lines returns the stored form: a line for each practice, with its code and its counts separated by spaces. A line has
-// no newline, and is valid until the next.
+// Lines returns the stored form: a line for each practice, with its code, its counts and then the members of each group,
+// separated by spaces. A tally without noise omits the members. A line has no newline, and is valid until the next.
 func (t *Tally) Lines() iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		var line []byte
 		for _, practice := range t.practices() {
 			line = append(line[:0], practice...)
-			for _, group := range t.rows[practice] {
-				for _, n := range group {
+			row := t.rows[practice]
+			for _, c := range row {
+				for _, n := range c.counts {
 					line = strconv.AppendUint(append(line, ' '), uint64(n), 10)
+				}
+			}
+			if slices.ContainsFunc(row, func(c cell) bool { return c.members != 0 }) {
+				for _, c := range row {
+					line = strconv.AppendUint(append(line, ' '), c.members, 10)
 				}
 			}
 			if !yield(line) {
@@ -97,17 +115,35 @@ func ReadTally(r io.Reader, groups []Group) (*Tally, error) {
 		case err != nil:
 			return nil, err
 		}
-		fields := strings.Fields(string(line))
-		if len(fields) != 1+populations*len(groups) {
+		if !t.readLine(strings.Fields(string(line))) {
 			return nil, errCorrupt
 		}
-		row := t.row(fields[0])
-		for i, field := range fields[1:] {
-			n, err := strconv.ParseUint(field, 10, 32)
-			if err != nil || row == nil {
-				return nil, errCorrupt
-			}
-			row[i/populations][i%populations] = uint32(n)
-		}
 	}
+}
+
+// readLine stores the fields of one line, and reports whether they are valid.
+func (t *Tally) readLine(fields []string) bool {
+	firstMembers := 1 + populations*len(t.groups)
+	if len(fields) != firstMembers && len(fields) != firstMembers+len(t.groups) {
+		return false
+	}
+	row := t.row(fields[0])
+	if row == nil {
+		return false
+	}
+	for i, field := range fields[1:firstMembers] {
+		n, err := strconv.ParseUint(field, 10, 32)
+		if err != nil {
+			return false
+		}
+		row[i/populations].counts[i%populations] = uint32(n)
+	}
+	for i, field := range fields[firstMembers:] {
+		members, err := strconv.ParseUint(field, 10, 64)
+		if err != nil {
+			return false
+		}
+		row[i].members = members
+	}
+	return true
 }

@@ -1,0 +1,54 @@
+package measure
+
+import (
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
+	"slices"
+)
+
+// maxNoise is the most by which noise changes a count.
+const maxNoise = 2
+
+// noise perturbs the counts of one group before they are rounded. Rounding alone is a function of the count, so two
+// reports that differ by one patient would reveal that patient wherever a count is at the edge of its rounding.
+//
+// The noise of a count derives from a secret, the period, the criteria that select the count's patients, and the
+// members of the initial population. Repeating an audit therefore gives the same report, and cannot be averaged, but any
+// change of the question or of the patients asked about draws anew. The members of the other populations play no part:
+// noise that followed the numerator would change exactly when the patient is in it.
+//
+// It holds a seed for each population. The nil noise changes nothing.
+type noise [][]byte
+
+// newNoise returns the noise of a group, or nil without a secret.
+func newNoise(secret []byte, period Period, g Group) (seeds noise) {
+	if secret == nil {
+		return nil
+	}
+	mac := hmac.New(sha256.New, secret)
+	first, last := period.Days()
+	fmt.Fprintln(mac, first, last)
+	// A seed covers the populations so far, so groups that share their first populations report the same counts of them.
+	for _, criteria := range g.Populations {
+		include, exclude := slices.Sorted(slices.Values(criteria.Include)), slices.Sorted(slices.Values(criteria.Exclude))
+		fmt.Fprintf(mac, "%q %q\n", include, exclude)
+		seeds = append(seeds, mac.Sum(nil))
+	}
+	return seeds
+}
+
+// apply returns a cell's counts with noise. None is negative, or larger than that of the population which contains it.
+func (seeds noise) apply(c cell) counts {
+	noisy := c.counts
+	for population, seed := range seeds {
+		sum := sha256.Sum256(binary.BigEndian.AppendUint64(slices.Clip(seed), c.members))
+		offset := int64(binary.BigEndian.Uint64(sum[:])%(2*maxNoise+1)) - maxNoise
+		noisy[population] = uint32(max(0, int64(c.counts[population])+offset))
+		if population > Initial {
+			noisy[population] = min(noisy[population], noisy[population-1])
+		}
+	}
+	return noisy
+}
