@@ -33,7 +33,8 @@ func StoredTally(ctx context.Context, node *cluster.Node, jobURL string) (map[st
 	defer decoder.Close()
 	text, err := decoder.DecodeAll(pieces, nil)
 	for line := range strings.Lines(string(text)) {
-		fields := strings.Fields(line)
+		counts, _, _ := strings.Cut(line, " /") // the rest seeds the noise
+		fields := strings.Fields(counts)
 		for _, field := range fields[1:] {
 			n, err := strconv.Atoi(field)
 			if err != nil {

@@ -102,7 +102,7 @@ func TestFullTally(t *testing.T) {
 }
 
 func FuzzReadTally(f *testing.F) {
-	for _, text := range []string{"A1 3 2 1\nnone 1 0 0\n", "A1 3 2 1", "A1 3 2\n", "A1 3 2 -1\n", "A1 3 2 1 77\n"} {
+	for _, text := range []string{"A1 3 2 1\nnone 1 0 0\n", "A1 3 2 1", "A1 3 2\n", "A1 3 2 -1\n", "A1 3 2 1 / 77\n"} {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {

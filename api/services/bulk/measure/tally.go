@@ -77,8 +77,9 @@ func (t *Tally) row(practice string) []cell {
 
 func (t *Tally) practices() []string { return slices.Sorted(maps.Keys(t.rows)) }
 
-// Lines returns the stored form: a line for each practice, with its code, its counts and then the members of each group,
-// separated by spaces. A tally without noise omits the members. A line has no newline, and is valid until the next.
+// Lines returns the stored form: a line for each practice, with its code and its counts separated by spaces. If the
+// report will have noise, a slash and the members of each group follow. A line has no newline, and is valid until the
+// next.
 func (t *Tally) Lines() iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		var line []byte
@@ -91,6 +92,7 @@ func (t *Tally) Lines() iter.Seq[[]byte] {
 				}
 			}
 			if slices.ContainsFunc(row, func(c cell) bool { return c.members != 0 }) {
+				line = append(line, " /"...)
 				for _, c := range row {
 					line = strconv.AppendUint(append(line, ' '), c.members, 10)
 				}
@@ -115,30 +117,34 @@ func ReadTally(r io.Reader, groups []Group) (*Tally, error) {
 		case err != nil:
 			return nil, err
 		}
-		if !t.readLine(strings.Fields(string(line))) {
+		if !t.readLine(string(line)) {
 			return nil, errCorrupt
 		}
 	}
 }
 
-// readLine stores the fields of one line, and reports whether they are valid.
-func (t *Tally) readLine(fields []string) bool {
-	firstMembers := 1 + populations*len(t.groups)
-	if len(fields) != firstMembers && len(fields) != firstMembers+len(t.groups) {
+// readLine stores one line, and reports whether it is valid.
+func (t *Tally) readLine(line string) bool {
+	before, after, noisy := strings.Cut(line, " /")
+	fields, sums := strings.Fields(before), strings.Fields(after)
+	if len(fields) != 1+populations*len(t.groups) {
+		return false
+	}
+	if noisy && len(sums) != len(t.groups) {
 		return false
 	}
 	row := t.row(fields[0])
 	if row == nil {
 		return false
 	}
-	for i, field := range fields[1:firstMembers] {
+	for i, field := range fields[1:] {
 		n, err := strconv.ParseUint(field, 10, 32)
 		if err != nil {
 			return false
 		}
 		row[i/populations].counts[i%populations] = uint32(n)
 	}
-	for i, field := range fields[firstMembers:] {
+	for i, field := range sums {
 		members, err := strconv.ParseUint(field, 10, 64)
 		if err != nil {
 			return false
