@@ -43,6 +43,10 @@ type Caller struct {
 	// Revocable is set if the rights come from the application's registration, and not from a gateway or a persona. They
 	// then last only as long as it grants them; see [Caller.Within].
 	Revocable bool `json:"revocable,omitempty"`
+	// Credential is the application's credential that obtained a revocable token. Logins holds the identity provider of
+	// its user, followed by that of a proxy. The token ends when a registration loses one of them.
+	Credential Credential `json:"credential,omitempty"`
+	Logins     []Login    `json:"logins,omitempty"`
 	// If set, Mailbox is the mailbox that this request addresses with a token. It is only for the audit entry.
 	Mailbox string `json:"-"`
 	// Privileged sources may record a formal death and other restricted data.

@@ -42,6 +42,8 @@ type Client struct {
 	KeysURL string `json:"keysUrl,omitempty"`
 	// certificate is set by [Client.WithCertificate] for the current token request.
 	certificate string
+	// credential is set by [Client.WithKey] for the current token request.
+	credential Credential
 }
 
 // Check returns an error if the application cannot be registered.
@@ -90,7 +92,7 @@ func (a Client) Grant(now time.Time) Caller {
 	c := Caller{
 		Mode: Application, Application: a.APIKey, Organisation: a.Organisation, Attributes: a.Attributes,
 		Certificate: a.certificate, Expires: now.Add(TokenLife),
-		Mailboxes: a.Mailboxes, Revocable: true,
+		Mailboxes: a.Mailboxes, Revocable: true, Credential: a.credential,
 	}
 	if a.Privileged {
 		c.Mode, c.Privileged = PrivilegedApplication, true

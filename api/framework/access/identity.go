@@ -187,6 +187,7 @@ func (i Identity) Caller(issuer Issuer, app Client, verify ActorFunc) (Caller, e
 			"you have tried to request authorization but your application is not configured to use this authorization grant type"}
 	}
 	c.Application, c.Certificate, c.Attributes = app.APIKey, app.certificate, app.Attributes
+	c.Credential = app.credential
 	return c, err
 }
 

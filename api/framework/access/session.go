@@ -104,15 +104,24 @@ func (s Session) Renew(app Client, r Refresh, now time.Time) (renewed Session, e
 		s.Count++
 	}
 	s.Caller.Certificate, s.Caller.Attributes = app.certificate, app.Attributes
+	s.Caller.Credential = app.credential // a session continues with the application's next key
 	lost := func(scope string) bool { return !slices.Contains(app.Scopes, scope) }
 	s.Caller.Scopes = slices.DeleteFunc(slices.Clone(s.Caller.Scopes), lost)
 	return s, false, nil
 }
 
+// Logins returns the logins on which the session depends. A session that release 0.10 stored names only its issuer.
+func (s Session) Logins() []Login {
+	if len(s.Caller.Logins) == 0 && s.Issuer != "" {
+		return []Login{{Issuer: s.Issuer}}
+	}
+	return s.Caller.Logins
+}
+
 // Token returns the caller for a new access token, which expires no later than the session.
 func (s Session) Token(now time.Time) Caller {
 	c := s.Caller.WithPermissions()
-	c.Revocable = true
+	c.Revocable, c.Logins = true, s.Logins()
 	if c.Expires = now.Add(TokenLife); c.Expires.After(s.Expires) {
 		c.Expires = s.Expires
 	}

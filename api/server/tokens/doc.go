@@ -13,6 +13,7 @@
 //   - Revocations have sequence numbers, so no clocks are compared.
 //   - A user's token is checked against revocations that are at most two seconds old, unless the request accepts stale
 //     data.
-//   - A token loses the rights that its application loses, within a second of the local replica's learning of that.
+//   - A token loses the rights that its application loses, and ends with the keys and the identity providers that
+//     obtained it, within a second of the local replica's learning of that.
 //   - Each transaction has the records that it depends on as preconditions, including the revocations and the issuer.
 package tokens

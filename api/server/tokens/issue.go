@@ -118,6 +118,7 @@ func (e *Endpoint) authenticate(ctx context.Context, assertion access.Assertion,
 	if client, err = client.WithCertificate(c.Certificate()); err != nil {
 		return client, err
 	}
+	client = client.WithKey(assertion.KeyID())
 	caller := client.Grant(e.cluster.Now())
 	c.Identified(&caller)
 	return client, c.Count(ctx, client.APIKey)

@@ -2,6 +2,7 @@ package tokens
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"vertebra/api/framework/access"
@@ -11,47 +12,91 @@ import (
 	"vertebra/storage/record"
 )
 
-// cachedRegistration holds the rights of an application, with the time at which they were read.
+// cachedRegistration holds what tokens depend on in the registration of an application or an identity provider, with
+// the time at which it was read.
 type cachedRegistration struct {
+	credentials access.Credentials
+	// rights is set only for an application.
 	rights access.Client
 	read   time.Time
 }
 
+// registrationName names a registration. One of its fields is set.
+type registrationName struct{ application, issuer string }
+
 // withinRegistration returns a token's caller with the rights that its application still has. It reports false if the
-// application has been removed.
+// application, one of the user's identity providers, or a key that obtained the token has been removed.
 //
 // It reads the local replica at any age, so that an outage of the control group stops no application.
 func (s Store) withinRegistration(ctx context.Context, id string, c access.Caller, now time.Time) (access.Caller, bool, error) {
 	// The cache only ever confirms a token, because the token may be newer than it is.
-	if rights, recent := s.Cache.registration(c.Application, now); recent {
-		if within, valid := c.Within(rights); valid && hasSameRights(c, within) {
-			return c, true, nil
-		}
+	cached := func(name registrationName) *cachedRegistration { return s.Cache.registration(name, now) }
+	if within, valid := limitTo(c, cached); valid && hasSameRights(c, within) {
+		return c, true, nil
 	}
-	var rights access.Client
-	var registered, hasToken bool
-	key := registry.ApplicationKey(c.Application)
-	local := cluster.Freshness{Level: cluster.Positioned, Tables: []record.Table{record.Applications, record.Tokens}}
-	err := backend.WithView(ctx, s.Cluster, key.Subject, local, func(v backend.View) (err error) {
+	var hasToken bool
+	var current map[registrationName]*cachedRegistration
+	tables := []record.Table{record.Applications, record.Issuers, record.Tokens}
+	local := cluster.Freshness{Level: cluster.Positioned, Tables: tables}
+	subject := registry.ApplicationKey(c.Application).Subject
+	err := backend.WithView(ctx, s.Cluster, subject, local, func(v backend.View) (err error) {
 		if _, hasToken, err = v.Get(tokenKey(id)); err != nil {
 			return err
 		}
-		rights, _, registered, err = backend.Read[access.Client](v, key)
+		current, err = readRegistrations(v, c, now)
 		return err
 	})
-	switch {
-	case err != nil:
+	if err != nil {
 		return access.Caller{}, false, err
-	case !hasToken: // the replica is older than the token, so it cannot know of a later removal
-		return c, true, nil
-	case !registered:
-		s.Cache.forgetRegistration(c.Application)
-		return access.Caller{}, false, nil
 	}
-	rights.Keys = nil
-	s.Cache.putRegistration(rights, now)
-	within, valid := c.Within(rights)
+	if !hasToken { // the replica is older than the token, so it cannot know of a later removal
+		return c, true, nil
+	}
+	s.Cache.putRegistrations(current)
+	within, valid := limitTo(c, func(name registrationName) *cachedRegistration { return current[name] })
 	return within, valid, nil
+}
+
+// limitTo applies the registrations on which a token depends. find returns nil for one that is missing.
+func limitTo(c access.Caller, find func(registrationName) *cachedRegistration) (within access.Caller, valid bool) {
+	for _, login := range c.Logins {
+		issuer := find(registrationName{issuer: login.Issuer})
+		if issuer == nil || !issuer.credentials.Accept(login.Credential) {
+			return access.Caller{}, false
+		}
+	}
+	app := find(registrationName{application: c.Application})
+	if app == nil || !app.credentials.Accept(c.Credential) {
+		return access.Caller{}, false
+	}
+	return c.Within(app.rights)
+}
+
+// readRegistrations reads the registrations on which a token depends. Those that have been removed are nil.
+func readRegistrations(v backend.View, c access.Caller, now time.Time) (map[registrationName]*cachedRegistration, error) {
+	app, _, registered, err := backend.Read[access.Client](v, registry.ApplicationKey(c.Application))
+	if err != nil {
+		return nil, err
+	}
+	name := registrationName{application: c.Application}
+	current := map[registrationName]*cachedRegistration{name: nil}
+	if registered {
+		credentials := app.Credentials()
+		app.Keys = nil // they would take most of the cache's memory
+		current[name] = &cachedRegistration{credentials: credentials, rights: app, read: now}
+	}
+	for _, login := range c.Logins {
+		issuer, _, registered, err := backend.Read[access.Issuer](v, registry.IssuerKey(login.Issuer))
+		if err != nil {
+			return nil, err
+		}
+		name := registrationName{issuer: login.Issuer}
+		current[name] = nil
+		if registered {
+			current[name] = &cachedRegistration{credentials: issuer.Credentials(), read: now}
+		}
+	}
+	return current, nil
 }
 
 // hasSameRights reports whether [access.Caller.Within] has taken nothing from c.
@@ -60,28 +105,42 @@ func hasSameRights(c, within access.Caller) bool {
 		len(c.Mailboxes) == len(within.Mailboxes) && len(c.Attributes) == len(within.Attributes)
 }
 
-// registration returns the rights of an application, if they were read within revocationCacheAge.
-func (c *Cache) registration(apiKey string, now time.Time) (rights access.Client, recent bool) {
+// registration returns a registration that was read within revocationCacheAge, or nil.
+func (c *Cache) registration(name registrationName, now time.Time) *cachedRegistration {
 	if c == nil {
-		return rights, false
+		return nil
 	}
-	value, found := c.registrations.Load(apiKey)
+	registrations, key := c.registrationsOf(name)
+	value, found := registrations.Load(key)
 	if !found {
-		return rights, false
+		return nil
 	}
 	cached := value.(*cachedRegistration)
-	age := now.Sub(cached.read)
-	return cached.rights, age >= 0 && age <= revocationCacheAge
+	if age := now.Sub(cached.read); age < 0 || age > revocationCacheAge {
+		return nil
+	}
+	return cached
 }
 
-func (c *Cache) putRegistration(rights access.Client, now time.Time) {
-	if c != nil {
-		c.registrations.Store(rights.APIKey, &cachedRegistration{rights, now})
+// putRegistrations caches the result of readRegistrations.
+func (c *Cache) putRegistrations(current map[registrationName]*cachedRegistration) {
+	if c == nil {
+		return
+	}
+	for name, registration := range current {
+		registrations, key := c.registrationsOf(name)
+		if registration == nil {
+			registrations.Delete(key)
+		} else {
+			registrations.Store(key, registration)
+		}
 	}
 }
 
-func (c *Cache) forgetRegistration(apiKey string) {
-	if c != nil {
-		c.registrations.Delete(apiKey)
+// registrationsOf returns the map that holds a registration, and its key there.
+func (c *Cache) registrationsOf(name registrationName) (registrations *sync.Map, key string) {
+	if name.issuer != "" {
+		return &c.issuers, name.issuer
 	}
+	return &c.applications, name.application
 }

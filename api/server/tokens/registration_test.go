@@ -61,6 +61,11 @@ func TestTokenLosesWhatItsApplicationLoses(t *testing.T) {
 	expect("user", true)
 	c.Stale, c.Leaderless = 0, false
 
+	// A session of release 0.10 names no key, but still ends with its identity provider.
+	former := access.Session{Caller: worker, Issuer: "https://removed.example", Expires: c.Time.Add(time.Hour)}
+	must(s.PutToken(ctx, "former", former.Token(c.Time)))
+	expect("former", false)
+
 	app.Organisation = "RR8"
 	register()
 	wait()

@@ -19,12 +19,18 @@ import (
 // identify verifies an ID token and returns a new, unsaved session for its user. For a healthcare worker it also
 // returns the token's roles.
 func (e *Endpoint) identify(ctx context.Context, subject string, client access.Client, now time.Time) (access.Session, *access.StatedRoles, error) {
-	verify := func(token string) (access.Identity, access.Issuer, error) { return e.verify(ctx, token, client, now) }
+	var logins []access.Login // a proxy's token contains a second ID token
+	verify := func(token string) (access.Identity, access.Issuer, error) {
+		identity, issuer, err := e.verify(ctx, token, client, now)
+		logins = append(logins, issuer.Login(identity.KeyID))
+		return identity, issuer, err
+	}
 	identity, issuer, err := verify(subject)
 	if err != nil {
 		return access.Session{}, nil, err
 	}
 	caller, err := identity.Caller(issuer, client, verify)
+	caller.Logins = logins
 	user, stated := identity.StatedRoles(issuer, now)
 	if err != nil && stated != nil { // the roles still apply to the user's other sessions
 		err = cmp.Or(e.storeRoles(ctx, issuer.Issuer, user, *stated, now), err)
@@ -32,7 +38,8 @@ func (e *Endpoint) identify(ctx context.Context, subject string, client access.C
 	return access.Session{Caller: caller, Issuer: issuer.Issuer, Expires: now.Add(access.SessionLife)}, stated, err
 }
 
-// verify checks that a registered issuer signed an ID token for the application, and that it has not expired.
+// verify checks that a registered issuer signed an ID token for the application, and that it has not expired. It
+// returns the issuer as it is registered.
 func (e *Endpoint) verify(ctx context.Context, token string, client access.Client,
 	now time.Time) (access.Identity, access.Issuer, error) {
 	identity, err := access.ParseIdentity(token, now)
@@ -40,17 +47,18 @@ func (e *Endpoint) verify(ctx context.Context, token string, client access.Clien
 		return access.Identity{}, access.Issuer{}, err
 	}
 	issuer, found, err := e.registry.Issuer(ctx, identity.Issuer)
+	withKeys := issuer
 	if err == nil && found && len(issuer.Keys) == 0 {
 		source := published.Source{URL: issuer.Source()}
 		if issuer.UsesDiscovery() {
 			source.Issuer = issuer.Issuer
 		}
-		issuer.Keys, err = e.keys.Get(ctx, source, identity.KeyID)
+		withKeys.Keys, err = e.keys.Get(ctx, source, identity.KeyID)
 	}
 	if err != nil {
 		return access.Identity{}, access.Issuer{}, err
 	}
-	return identity, issuer, identity.Verify(issuer, found, client)
+	return identity, issuer, identity.Verify(withKeys, found, client)
 }
 
 // sessionKey returns the key of a session's record. A refresh token is the session ID, a dot and a secret.
@@ -165,7 +173,7 @@ func (e *Endpoint) renewSession(ctx context.Context, refresh, requestID string, 
 	return sessionResponse(session, token, id+"."+session.NextSecret(attempt), now), nil
 }
 
-// loadSession returns a session, provided that its identity provider is still registered.
+// loadSession returns a session, provided that its identity providers are still registered with the keys that began it.
 func loadSession(tx *txn.Tx, key record.Key) (access.Session, error) {
 	session, version, err := sessionTable.Get(tx, key)
 	if err != nil {
@@ -174,9 +182,14 @@ func loadSession(tx *txn.Tx, key record.Key) (access.Session, error) {
 	if version == 0 {
 		return session, access.InvalidRefresh()
 	}
-	_, registered, err := tx.Get(registry.IssuerKey(session.Issuer))
-	if err == nil && !registered {
-		err = access.InvalidRefresh()
+	for _, login := range session.Logins() {
+		issuer, _, registered, err := backend.Read[access.Issuer](tx, registry.IssuerKey(login.Issuer))
+		if err != nil {
+			return session, err
+		}
+		if !registered || !issuer.Credentials().Accept(login.Credential) {
+			return session, access.InvalidRefresh()
+		}
 	}
-	return session, err
+	return session, nil
 }

@@ -97,15 +97,15 @@ func (s Store) readToken(ctx context.Context, id string) (caller access.Caller, 
 // maxCached bounds a Cache: about 10 MB.
 const maxCached = 20_000
 
-// Cache caches tokens, which are immutable, the list of revocations, and the rights of applications. Misses are not
+// Cache caches tokens, which are immutable, the list of revocations, and the registrations. Misses are not
 // cached, because that could reject a new token. It is safe for concurrent use. The zero value is ready to use, and a
 // nil *Cache caches nothing.
 type Cache struct {
 	// current holds revocations from a replica that was known to be recent, and local those from a replica of any age.
 	current, local atomic.Pointer[cachedRevocations]
 
-	// registrations maps the API key of a registered application to its *cachedRegistration.
-	registrations sync.Map
+	// These map the name of a registered application or identity provider to its *cachedRegistration.
+	applications, issuers sync.Map
 
 	mu sync.RWMutex
 	// Two generations approximate LRU: when younger is full, it replaces older.

@@ -151,7 +151,7 @@ func accessIssuerCommand(o *adminapi.Operator) *cobra.Command {
 		"HTTPS URL of a healthcare worker's current roles, with {user} for the ID; fetched on each token refresh")
 	return cli.Group("issuer", "Manage the identity providers whose ID tokens can be exchanged for user tokens", add,
 		showCommand(o, "show ISSUER", "Show a registered identity provider", issuerNames, &access.Issuer{}),
-		removeCommand(o, "remove ISSUER", "Stop trusting an identity provider; tokens already issued expire within ten minutes", issuerNames))
+		removeCommand(o, "remove ISSUER", "Stop trusting an identity provider, and end its users' sessions", issuerNames))
 }
 
 // accessOrganisationCommand returns the commands that manage organisations and their systems.
@@ -189,7 +189,7 @@ func remove(ctx context.Context, o *adminapi.Operator, of nameKind, name string)
 }
 
 func removeApplicationCommand(o *adminapi.Operator) *cobra.Command {
-	const short = "Remove an application with its keys and pointer permissions; its tokens expire within ten minutes"
+	const short = "Remove an application with its keys and pointer permissions, and end its tokens"
 	return cli.Command("remove API-KEY", short, cobra.ExactArgs(1), func(ctx context.Context, args []string) error {
 		var client access.Client
 		// The removal reports any error that matters. An application behind a gateway has no registration.

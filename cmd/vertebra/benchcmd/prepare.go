@@ -170,7 +170,7 @@ func (p *benchProgram) prepare(ctx context.Context, s prepareSettings, files pre
 		if err := preparation.Remove(ctx); err != nil {
 			return err
 		}
-		_, err := fmt.Fprintf(p.Stdout, "removed the callers of %s; their tokens expire within ten minutes\n",
+		_, err := fmt.Fprintf(p.Stdout, "removed the callers of %s; their tokens no longer work\n",
 			prepared.APIKey(call.Worker))
 		return err
 	}
