@@ -87,12 +87,20 @@ func (p Preparation) Run(ctx context.Context) (err error) {
 	if err := p.setSubscribed(ctx, true); err != nil {
 		return err
 	}
+	// A node rejects the orders of a card that it does not know, so the preparation continues without them.
+	canOrder, err := p.trustsSigner(ctx)
+	if err != nil {
+		return err
+	}
+	if !canOrder {
+		p.Warn(errUntrustedSigner)
+	}
 	for size := firstChunkPeople; p.Profile.Loaded < p.Profile.People; size = chunkPeople {
 		from, to := p.Profile.Loaded, min(p.Profile.Loaded+size, p.Profile.People)
-		if err := p.loadChunk(ctx, locator, from, to); err != nil {
+		if err := p.loadChunk(ctx, locator, from, to, canOrder); err != nil {
 			return err
 		}
-		if size == firstChunkPeople {
+		if size == firstChunkPeople && canOrder {
 			if err := p.tryPrescription(ctx, from, to); err != nil {
 				p.Warn(err)
 			}
@@ -189,7 +197,8 @@ func (p Preparation) setSubscribed(ctx context.Context, subscribed bool) error {
 }
 
 // loadChunk loads the patients in [from, to) and their records, and adds those that the server rejects to Skipped.
-func (p Preparation) loadChunk(ctx context.Context, locator vertebrav1.LocatorClient, from, to int) error {
+func (p Preparation) loadChunk(ctx context.Context, locator vertebrav1.LocatorClient, from, to int,
+	withOrders bool) error {
 	earlier, _ := slices.BinarySearch(p.Profile.Skipped, from)
 	patients := population{generator: p.Profile.Generator(), count: to}
 	var sent []int
@@ -213,6 +222,9 @@ func (p Preparation) loadChunk(ctx context.Context, locator vertebrav1.LocatorCl
 	}
 	if len(rejected) > 0 {
 		return fmt.Errorf("bench: the cluster rejected %d records: %s", len(rejected), rejected[0].Reason)
+	}
+	if !withOrders {
+		return nil
 	}
 	return p.order(ctx, patients, from)
 }
@@ -298,8 +310,32 @@ func (p Preparation) order(ctx context.Context, patients population, from int) e
 	return group.Wait()
 }
 
+// trustsSigner reports whether the cluster trusts the profile's card. It stores nothing.
+func (p Preparation) trustsSigner(ctx context.Context) (bool, error) {
+	signer, err := p.Profile.Signer()
+	if err != nil {
+		return false, err
+	}
+	order, err := prescribing.Series{Seed: rand.Uint64(), Patients: 1, Pharmacies: 1}.At(0).Order(signer, time.Now())
+	if err != nil {
+		return false, err
+	}
+	session := newHTTPSession(p.Target)
+	defer session.close()
+	resp, err := session.do(ctx, call.Request{
+		Method: http.MethodPost, Path: prescribing.VerifyPath, Header: prescribing.Caller(), Body: order,
+	})
+	if err != nil {
+		return false, fmt.Errorf("bench: cannot verify the prescriber's signature: %w", err)
+	}
+	return !isSignatureRejected(resp.Body), nil
+}
+
+var errUntrustedSigner = errors.New("the cluster rejected its signature: repeat the command with --prescriber, " +
+	"and a valid certificate that the nodes' --prescribers-ca trusts")
+
 // tryPrescription dispenses a new prescription to the first suitable patient in [from, to), if there is one. An order
-// alone is no test, because a node reports an untrusted signature only at the release.
+// alone is no test, because a node reports an invalid signature only at the release.
 func (p Preparation) tryPrescription(ctx context.Context, from, to int) error {
 	signer, err := p.Profile.Signer()
 	if err != nil {
@@ -331,8 +367,7 @@ func (s *httpSession) dispense(ctx context.Context, p prescribing.Prescription, 
 		return err
 	}
 	if isSignatureRejected(resp.Body) {
-		return errors.New("the cluster rejected its signature: repeat the command with --prescriber, " +
-			"and a valid certificate that the nodes' --prescribers-ca trusts")
+		return errUntrustedSigner
 	}
 	release := gjson.GetBytes(resp.Body, "id").Str
 	_, err = post(prescribing.MessagePath, p.Notification(uuid.NewString(), release, p.Pharmacy, time.Now()))

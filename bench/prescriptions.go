@@ -136,7 +136,7 @@ func isTracked(resp []byte) bool { return bytes.Contains(resp, []byte(`"business
 // countReleased counts the prescriptions in a release response.
 func countReleased(resp []byte) int64 { return int64(bytes.Count(resp, []byte(`"Provenance"`))) }
 
-// isSignatureRejected reports whether a release response lists a prescription as failed for its signature.
+// isSignatureRejected reports whether the response to a release or a verification says that a signature fails.
 func isSignatureRejected(resp []byte) bool {
 	return bytes.Contains(resp, []byte(`Provenance.signature.data"`))
 }

@@ -5,10 +5,8 @@ import (
 	"crypto/rand"
 	"crypto/rsa"
 	"crypto/sha256"
-	"crypto/x509"
 	"encoding/base64"
 	"fmt"
-	"math/big"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,57 +15,59 @@ import (
 
 	"vertebra/api"
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/trust/trusttest"
 	"vertebra/api/services/prescriptions/message"
 )
 
-// cardRig verifies the signatures of orders. Each smartcard is its own CA.
+// cardRig verifies the signatures of orders.
 type cardRig struct {
 	*personaRig
-	key     *rsa.PrivateKey
-	roots   *x509.CertPool
-	revoked map[int64]time.Time
+	key  *rsa.PrivateKey
+	ca   *trusttest.Holder
+	node trusttest.Node
+	// cards holds the card that has signed each order.
+	cards map[int]*trusttest.Holder
 }
 
-// Known implements message.Authorities.
-func (r *cardRig) Known() *x509.CertPool { return r.roots }
+// replaceCA makes the node trust only a new CA.
+func (r *cardRig) replaceCA() {
+	r.ca = trusttest.Form{Name: rand.Text(), IsCA: true, To: testDate().AddDate(1, 0, 0)}.IssuedBy(nil)
+	r.publish()
+}
 
-// Vouches implements message.Authorities.
-func (r *cardRig) Vouches(*x509.Certificate) bool { return true }
+// publish gives the node a CRL.
+func (r *cardRig) publish(entries ...trusttest.Entry) {
+	list := trusttest.List{Issued: testDate(), Entries: entries}
+	if err := r.node.Install([]*trusttest.Holder{r.ca}, list.SignedBy(r.ca)); err != nil {
+		r.Fatal(err)
+	}
+}
 
-// Lacks implements message.Authorities.
-func (r *cardRig) Lacks() string { return "" }
-
-// Revoked implements message.Authorities.
-func (r *cardRig) Revoked(c *x509.Certificate) time.Time { return r.revoked[c.SerialNumber.Int64()] }
-
-// MayBeRevoked implements message.Authorities.
-func (r *cardRig) MayBeRevoked([]byte) bool { return true }
+// revoke revokes the card of an order from a time.
+func (r *cardRig) revoke(serial int, since time.Time) {
+	r.publish(trusttest.Entry{Of: r.cards[serial], At: since})
+}
 
 func newCardRig(t *testing.T) *cardRig {
 	key, err := rsa.GenerateKey(rand.Reader, 1024)
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := &cardRig{key: key, roots: x509.NewCertPool(), revoked: map[int64]time.Time{}}
+	r := &cardRig{key: key, cards: map[int]*trusttest.Holder{}}
 	r.personaRig = newPersonaRig(t, nil, "user:prescriber", "user:prescriber:B86016", "user:dispenser", "app:dispensing")
 	r.edge = newEdge(t, api.Config{
 		Cluster: r.cluster, Access: access.Sandbox{Tokens: r.tokens}, Links: func() string { return "https://spine.example" },
-		Signatures: message.Signatures{Verified: true, Authorities: r},
+		Signatures: message.Signatures{Verified: true, Authorities: &r.node},
 	})
 	r.served = r.handler(t)
+	r.replaceCA()
 	return r
 }
 
 // order sends an order that a new card has signed, and returns it. serial identifies both.
 func (r *cardRig) order(serial int, number string) string {
 	r.Helper()
-	form := &x509.Certificate{SerialNumber: big.NewInt(int64(serial)), NotAfter: testDate().AddDate(1, 0, 0)}
-	der, err := x509.CreateCertificate(rand.Reader, form, form, &r.key.PublicKey, r.key)
-	if err != nil {
-		r.Fatal(err)
-	}
-	card, _ := x509.ParseCertificate(der)
-	r.roots.AddCert(card)
+	r.cards[serial] = trusttest.Form{Name: "card", To: testDate().AddDate(1, 0, 0), Key: r.key}.IssuedBy(r.ca)
 	body := strings.ReplaceAll(r.message(serial, "order.json"), prescribed, number)
 	prepared := r.call("user:prescriber", "POST", eps+"/$prepare", body).is(200)
 	info, _ := base64.StdEncoding.DecodeString(prepared.get("parameter.0.valueString"))
@@ -78,7 +78,7 @@ func (r *cardRig) order(serial int, number string) string {
 	}
 	encode := base64.StdEncoding.EncodeToString
 	signature := fmt.Appendf(nil, `<Signature>%s<SignatureValue>%s</SignatureValue><KeyInfo><X509Data><X509Certificate>%s`+
-		`</X509Certificate></X509Data></KeyInfo></Signature>`, info, encode(value), encode(der))
+		`</X509Certificate></X509Data></KeyInfo></Signature>`, info, encode(value), encode(r.cards[serial].Raw))
 	body = strings.Replace(body, `"c2lnbmF0dXJl"`, strconv.Quote(encode(signature)), 1)
 	r.call("user:prescriber", "POST", eps+"/$process-message", body).is(200)
 	return body
@@ -122,7 +122,9 @@ func TestEveryReleaseChecksTheCurrentCRLs(t *testing.T) {
 	var orders, failing []string
 	for i, c := range cases {
 		orders = append(orders, r.order(i+1, c.patient))
-		r.revoked[int64(i+1)] = c.revoked
+		if !c.revoked.IsZero() {
+			r.revoke(i+1, c.revoked)
+		}
 		if c.fails {
 			failing = append(failing, prescriptionID(i+1))
 		}
@@ -145,7 +147,7 @@ func TestEveryReleaseChecksTheCurrentCRLs(t *testing.T) {
 		t.Errorf("another practice finds %v", got)
 	}
 
-	r.roots = x509.NewCertPool() // the CAs have been replaced
+	r.replaceCA()
 	for i, c := range cases {
 		release := strings.ReplaceAll(r.message(i+1, "release.json"), `"VNE51"`, `"VNFKT"`)
 		released := r.call("user:dispenser", "POST", eps+"/Task/$release", release).is(200)
@@ -157,14 +159,14 @@ func TestEveryReleaseChecksTheCurrentCRLs(t *testing.T) {
 	// A pharmacy that already holds an order can report its supply, which takes it off the list.
 	r.order(20, prescribed)
 	r.call("user:dispenser", "POST", eps+"/Task/$release", r.message(20, "release.json")).is(200)
-	r.revoked = map[int64]time.Time{20: time.Unix(0, 0)}
-	if got := r.revokedOrders("user:prescriber", ""); len(got) != 1 {
+	r.revoke(20, time.Unix(0, 0))
+	if got := r.revokedOrders("user:prescriber", ""); !slices.Equal(got, append(failing, prescriptionID(20))) {
 		t.Errorf("with the pharmacy, the list has %v", got)
 	}
 	supply := strings.Replace(r.message(20, "dispense.json"), `"0003"`, `"0006"`, 2) // the statuses of the prescription
 	supply = strings.Replace(supply, `"0003"`, `"0001"`, 1)                          // that of its second item
 	r.call("user:dispenser", "POST", eps+"/$process-message", supply).is(200)
-	if got := r.revokedOrders("user:prescriber", ""); got != nil {
+	if got := r.revokedOrders("user:prescriber", ""); !slices.Equal(got, failing) {
 		t.Errorf("after the supply, the list has %v", got)
 	}
 }

@@ -21,6 +21,7 @@ const (
 	MessagePath = Path + "/$process-message"
 	ReleasePath = Path + "/Task/$release"
 	TaskPath    = Path + "/Task"
+	VerifyPath  = Path + "/$verify-signature"
 )
 
 // idSystem is that of prescription ids in a query.

@@ -52,8 +52,8 @@ func NewSigner(now time.Time) (*Signer, error) {
 	return &Signer{key, base64.StdEncoding.EncodeToString(der)}, nil
 }
 
-// ReadCard returns the prescriber's certificate and key from a directory that vertebra certs dev has filled, in the form
-// that [ParseSigner] takes.
+// ReadCard returns the prescriber's certificate and key from a directory that vertebra certs dev --prescribers has
+// filled, in the form that [ParseSigner] takes.
 func ReadCard(dir string) ([]byte, error) {
 	var text []byte
 	for _, name := range []string{"prescriber.pem", "prescriber.key"} {

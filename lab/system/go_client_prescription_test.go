@@ -12,7 +12,7 @@ import (
 )
 
 // The guide's commands and its program, built in a module of its own, dispense a signed prescription on a strict
-// node. An order that an unknown CA has signed is then reported as failed.
+// node. An order that a revoked card has signed is then reported as failed.
 func TestGoClientGuideDispensesASignedPrescription(t *testing.T) {
 	testenv.RequireLong(t)
 	t.Parallel()
@@ -36,6 +36,6 @@ func TestGoClientGuideDispensesASignedPrescription(t *testing.T) {
 	if err := os.WriteFile(file, []byte(order), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	g.run(node, "openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=Other -keyout certs/prescriber.key -out certs/prescriber.pem")
+	g.run(node, "vertebra certs revoke prescriber --prescribers --certs certs")
 	expect(id + " has an invalid signature\n")
 }

@@ -41,9 +41,10 @@ func TestRevocationsSurviveTheFilesAndRestarts(t *testing.T) {
 			for range 120 {
 				steps[r.rng.IntN(len(steps))]()
 			}
-			// In the end only the cluster's memory is left: every node restarts with the first files.
+			// In the end only the cluster's memory is left: every node restarts with CRLs that have no entry.
+			empty := r.publish(nil)
 			for _, n := range r.nodes {
-				n.install(r.versions[0])
+				n.install(empty)
 				r.restartNode(n)
 			}
 			for len(r.orders) > 0 {
@@ -247,7 +248,7 @@ func (r *revocationRun) revoke() {
 	_, order := r.sign(card)
 	for _, n := range r.nodes {
 		awaitLong(r.t, n.id+" knows of the revocation", func() bool {
-			resp := r.post(n, strings.Replace(prescribing.MessagePath, "$process-message", "$verify-signature", 1), order)
+			resp := r.post(n, prescribing.VerifyPath, order)
 			return strings.Contains(string(resp.Body), "Certificate is revoked")
 		})
 	}
@@ -285,20 +286,21 @@ func (r *revocationRun) cut() {
 
 func (r *revocationRun) restart() { r.restartNode(pickOne(r.rng, r.nodes)) }
 
-// restartNode kills and starts a node. If it rejects its files, they are restored from some version.
+// restartNode kills and starts a node. If it rejects its files, it gets the newest version.
 func (r *revocationRun) restartNode(n *trustingNode) {
 	n.Kill()
 	n.process = &process{t: r.t, http: n.http, grpc: n.grpc, admin: n.admin}
 	n.start(r.t, builtBinary(r.t), n.arguments)
 	exited := false
 	awaitLong(r.t, n.id+" is ready or has exited", func() bool {
-		exited = strings.Contains(n.log.String(), "--prescribers-ca: ")
+		log := n.log.String()
+		exited = strings.Contains(log, "--prescribers-ca: ") || strings.Contains(log, "install the current CRLs")
 		return exited || launch.Ready(r.t.Context(), "http://"+n.admin)
 	})
 	r.seen["restarts"]++
 	if exited {
 		r.seen["rejected files"]++
-		n.install(pickOne(r.rng, r.versions))
+		n.install(r.versions[len(r.versions)-1])
 		r.restartNode(n)
 	}
 }

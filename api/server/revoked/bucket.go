@@ -3,26 +3,14 @@ package revoked
 import (
 	"bytes"
 	"crypto/sha256"
-	"encoding/binary"
+	"slices"
 	"sort"
+	"strconv"
+	"strings"
 	"time"
 )
 
-// An entry has a certificate's id, the Unix time from which its signatures are invalid, and the last year in which a CRL
-// listed it.
-const (
-	idBytes    = 16
-	yearOffset = idBytes + 8
-	entryBytes = yearOffset + 2
-)
-
-// keptYears is how long an ordinary revocation outlasts the last CRL that listed it. An order is valid for a year, and
-// its validity can begin a year after it arrives.
-const keptYears = 3
-
-// Always returns the time of a revocation that invalidates every signature. It is the first after the zero time, which
-// means never.
-func Always() time.Time { return time.Time{}.Add(time.Nanosecond) }
+const idBytes = 16
 
 // id identifies a certificate. Its first byte selects its bucket.
 type id [idBytes]byte
@@ -32,63 +20,122 @@ func idOf(name string) id {
 	return id(sum[:idBytes])
 }
 
-// bucket is a sequence of entries in the order of their ids. It is never modified.
+// bucket is a sequence of entries of one layout, in the order of their ids. It is never modified.
 type bucket []byte
 
-// appendEntry appends an entry. A compromise has the time 0.
-func appendEntry(b bucket, of id, since time.Time, year int) bucket {
-	b = append(b, of[:]...)
-	b = binary.BigEndian.AppendUint64(b, uint64(max(since.Unix(), 0)))
-	return binary.BigEndian.AppendUint16(b, uint16(year))
+// layout describes a kind of entry, which is a certificate's id followed by a value of a fixed size.
+type layout struct {
+	// prefix starts the Rest of the records, and a bucket's number follows.
+	prefix     string
+	valueBytes int
+	// appendMerged appends the combination of two values about one certificate.
+	appendMerged func(b bucket, first, second []byte) bucket
+	// isNeeded reports whether a value can still affect an order.
+	isNeeded func(value []byte, now time.Time) bool
 }
 
-func (b bucket) count() int { return len(b) / entryBytes }
+// The kinds of entry, as indexes of layouts.
+const (
+	revocations = iota
+	suspensions
+	kinds
+)
 
-func (b bucket) entry(i int) bucket { return b[i*entryBytes : (i+1)*entryBytes] }
-
-// seconds and year return the fields of a bucket's first entry.
-func (b bucket) seconds() uint64 { return binary.BigEndian.Uint64(b[idBytes:]) }
-func (b bucket) year() uint16    { return binary.BigEndian.Uint16(b[yearOffset:]) }
-
-// since returns the time of a certificate's revocation, or the zero time.
-func (b bucket) since(of id) time.Time {
-	i, found := sort.Find(b.count(), func(i int) int { return bytes.Compare(of[:], b.entry(i)[:idBytes]) })
-	switch {
-	case !found:
-		return time.Time{}
-	case b.entry(i).seconds() == 0:
-		return Always()
-	}
-	return time.Unix(int64(b.entry(i).seconds()), 0)
+var layouts = [kinds]layout{
+	revocations: {"cards/", revocationBytes, appendMergedRevocation, isRevocationNeeded},
+	suspensions: {"suspensions/", suspensionBytes, appendMergedSuspension, isSuspensionNeeded},
 }
 
-// merge returns the union of two buckets. A certificate that is in both gets the earlier time and the later year.
-func merge(a, b bucket) bucket {
-	union := make(bucket, 0, max(len(a), len(b)))
-	for a.count() > 0 && b.count() > 0 {
-		switch bytes.Compare(a[:idBytes], b[:idBytes]) {
-		case -1:
-			union, a = append(union, a.entry(0)...), a[entryBytes:]
-		case 1:
-			union, b = append(union, b.entry(0)...), b[entryBytes:]
-		default:
-			union = append(union, a[:idBytes]...)
-			union = binary.BigEndian.AppendUint64(union, min(a.seconds(), b.seconds()))
-			union = binary.BigEndian.AppendUint16(union, max(a.year(), b.year()))
-			a, b = a[entryBytes:], b[entryBytes:]
+// keptYears is how long an ordinary revocation outlasts the last CRL that listed it. An order is valid for a year, and
+// its validity can begin a year after it arrives.
+const keptYears = 3
+
+// place names a bucket.
+type place struct {
+	kind   int
+	number byte
+}
+
+func (p place) layout() *layout { return &layouts[p.kind] }
+
+// rest returns the Rest of the bucket's record.
+func (p place) rest() string { return p.layout().prefix + strconv.Itoa(int(p.number)) }
+
+// placeOf is the inverse of rest.
+func placeOf(rest string) (p place, isBucket bool) {
+	for kind := range kinds {
+		if digits, found := strings.CutPrefix(rest, layouts[kind].prefix); found {
+			number, err := strconv.ParseUint(digits, 10, 8)
+			return place{kind, byte(number)}, err == nil
 		}
 	}
-	union = append(union, a[:a.count()*entryBytes]...)
-	return append(union, b[:b.count()*entryBytes]...)
+	return place{}, false
 }
 
-// pruned returns the bucket without the ordinary revocations that have outlasted their cards' orders.
-func (b bucket) pruned(now time.Time) bucket {
-	kept, oldest := make(bucket, 0, len(b)), now.UTC().Year()-keptYears
-	for i := range b.count() {
-		if e := b.entry(i); e.seconds() == 0 || int(e.year()) >= oldest {
-			kept = append(kept, e...)
+func (l *layout) entryBytes() int { return idBytes + l.valueBytes }
+
+func (l *layout) count(b bucket) int { return len(b) / l.entryBytes() }
+
+// entry returns the two parts of an entry.
+func (l *layout) entry(b bucket, i int) (of id, value []byte) {
+	entry := b[i*l.entryBytes() : (i+1)*l.entryBytes()]
+	return id(entry[:idBytes]), entry[idBytes:]
+}
+
+// find returns the value for a certificate, or nil.
+func (l *layout) find(b bucket, of id) []byte {
+	i, found := sort.Find(l.count(b), func(i int) int { return bytes.Compare(of[:], b[i*l.entryBytes():][:idBytes]) })
+	if !found {
+		return nil
+	}
+	_, value := l.entry(b, i)
+	return value
+}
+
+// merge returns the union of two buckets.
+func (l *layout) merge(a, b bucket) bucket {
+	size := l.entryBytes()
+	union := make(bucket, 0, max(len(a), len(b)))
+	for l.count(a) > 0 && l.count(b) > 0 {
+		switch bytes.Compare(a[:idBytes], b[:idBytes]) {
+		case -1:
+			union, a = append(union, a[:size]...), a[size:]
+		case 1:
+			union, b = append(union, b[:size]...), b[size:]
+		default:
+			union = append(union, a[:idBytes]...)
+			union = l.appendMerged(union, a[idBytes:size], b[idBytes:size])
+			a, b = a[size:], b[size:]
+		}
+	}
+	union = append(union, a[:l.count(a)*size]...)
+	return append(union, b[:l.count(b)*size]...)
+}
+
+// pruned returns a bucket without the entries that have outlasted their cards' orders.
+func (l *layout) pruned(b bucket, now time.Time) bucket {
+	kept := make(bucket, 0, len(b))
+	for i := range l.count(b) {
+		if of, value := l.entry(b, i); l.isNeeded(value, now) {
+			kept = append(append(kept, of[:]...), value...)
 		}
 	}
 	return kept
+}
+
+// spread sorts values by the ids of their certificates' names, and encodes them into buckets.
+func spread[T any](byName map[string]T, appendValue func(bucket, T) bucket) (buckets [256]bucket) {
+	type entry struct {
+		of    id
+		value T
+	}
+	sorted := make([]entry, 0, len(byName))
+	for name, value := range byName {
+		sorted = append(sorted, entry{idOf(name), value})
+	}
+	slices.SortFunc(sorted, func(a, b entry) int { return bytes.Compare(a.of[:], b.of[:]) })
+	for _, e := range sorted {
+		buckets[e.of[0]] = appendValue(append(buckets[e.of[0]], e.of[:]...), e.value)
+	}
+	return buckets
 }

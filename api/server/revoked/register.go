@@ -7,28 +7,25 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"vertebra/api/framework/trust"
 	"vertebra/storage/record"
 )
 
 // subject is the subject of all records. Their Rest is a prefix, followed by a bucket's number or a certificate's hash.
 const (
-	subject      = record.Subject(record.ControlPrefix + "revocations")
-	bucketPrefix = "cards/"
-	caPrefix     = "ca/"
+	subject  = record.Subject(record.ControlPrefix + "revocations")
+	caPrefix = "ca/"
 )
-
-func bucketRest(number byte) string { return bucketPrefix + strconv.Itoa(int(number)) }
 
 // Register holds all that one node knows about revocations, from its own files and from the control group. It is safe
 // for concurrent use.
 type Register struct {
-	buckets [256]atomic.Pointer[bucket]
+	buckets [kinds][256]atomic.Pointer[bucket]
 	// version counts the changes of buckets and cas.
 	version atomic.Uint64
 	// added wakes [Register.Run].
@@ -40,6 +37,9 @@ type Register struct {
 	cas map[string]*x509.Certificate
 	// unstored holds the Rest of each record that may lack something that the register has.
 	unstored map[string]bool
+	// files is the node's current files, or nil, and listed holds their suspensions.
+	files  *trust.Store
+	listed [256]bucket
 }
 
 // NewRegister returns an empty register.
@@ -47,20 +47,20 @@ func NewRegister() *Register {
 	return &Register{added: make(chan struct{}, 1), cas: map[string]*x509.Certificate{}, unstored: map[string]bool{}}
 }
 
-// Since returns the time from which the signatures of the named certificate are invalid, or the zero time.
-func (r *Register) Since(name string) time.Time {
+// find returns the value of one kind about the named certificate, or nil.
+func (r *Register) find(kind int, name string) []byte {
 	of := idOf(name)
-	return r.bucket(of[0]).since(of)
+	return layouts[kind].find(r.bucket(place{kind, of[0]}), of)
 }
 
-func (r *Register) bucket(number byte) bucket {
-	if b := r.buckets[number].Load(); b != nil {
+func (r *Register) bucket(p place) bucket {
+	if b := r.buckets[p.kind][p.number].Load(); b != nil {
 		return *b
 	}
 	return nil
 }
 
-// CAs returns every CA that a node has trusted.
+// CAs implements trust.Memory.
 func (r *Register) CAs() []*x509.Certificate {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -77,30 +77,23 @@ func (r *Register) Unstored() int {
 	return len(r.unstored)
 }
 
-// Add adds the content of a node's files: the CAs, and the time of each final revocation by its certificate's name. A
-// name must identify the issuer as well as the serial number.
-func (r *Register) Add(cas []*x509.Certificate, revocations map[string]time.Time, now time.Time) {
-	type revocation struct {
-		id
-		since time.Time
+// Add adds a new version of the node's files. It returns them without the final revocations, which the register keeps
+// in a fraction of the memory.
+func (r *Register) Add(files *trust.Store, now time.Time) *trust.Store {
+	r.addRevocations(files.Revocations(), now)
+	files = files.WithoutRevocations()
+	r.followFiles(files)
+	r.addCAs(files.CAs())
+	select {
+	case r.added <- struct{}{}:
+	default:
 	}
-	sorted := make([]revocation, 0, len(revocations))
-	for name, since := range revocations {
-		sorted = append(sorted, revocation{idOf(name), since})
-	}
-	slices.SortFunc(sorted, func(a, b revocation) int { return bytes.Compare(a.id[:], b.id[:]) })
-	var read [256]bucket
-	for _, one := range sorted {
-		read[one.id[0]] = appendEntry(read[one.id[0]], one.id, one.since, now.UTC().Year())
-	}
+	return files
+}
 
+func (r *Register) addCAs(cas []*x509.Certificate) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for number, b := range read {
-		if r.replace(byte(number), merge(r.bucket(byte(number)), b)) {
-			r.unstored[bucketRest(byte(number))] = true
-		}
-	}
 	for _, ca := range cas {
 		rest := fmt.Sprintf("%s%x", caPrefix, sha256.Sum256(ca.Raw))
 		if r.cas[rest] == nil {
@@ -108,20 +101,23 @@ func (r *Register) Add(cas []*x509.Certificate, revocations map[string]time.Time
 			r.version.Add(1)
 		}
 	}
-	select {
-	case r.added <- struct{}{}:
-	default:
-	}
 }
 
 // replace replaces a bucket, and reports whether that changed it. r.mu must be held.
-func (r *Register) replace(number byte, b bucket) bool {
-	if bytes.Equal(b, r.bucket(number)) {
+func (r *Register) replace(p place, b bucket) bool {
+	if bytes.Equal(b, r.bucket(p)) {
 		return false
 	}
-	r.buckets[number].Store(&b)
+	r.buckets[p.kind][p.number].Store(&b)
 	r.version.Add(1)
 	return true
+}
+
+// change is like replace, for a change that the control group does not have.
+func (r *Register) change(p place, b bucket) {
+	if r.replace(p, b) {
+		r.unstored[p.rest()] = true
+	}
 }
 
 // Reset implements cluster.TableCache. It forgets nothing.
@@ -132,9 +128,10 @@ func (r *Register) Put(key record.Key, body []byte) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	rest := strings.Clone(key.Rest)
-	if number, isBucket := bucketNumber(rest); isBucket {
-		r.replace(number, merge(r.bucket(number), body))
-		if bytes.Equal(r.bucket(number), body) {
+	if p, isBucket := placeOf(rest); isBucket {
+		// This node may have the list that lifts a suspension which another node has stored.
+		r.replace(p, r.followed(p, p.layout().merge(r.bucket(p), body)))
+		if bytes.Equal(r.bucket(p), body) {
 			delete(r.unstored, rest)
 		} else {
 			r.unstored[rest] = true
@@ -150,10 +147,4 @@ func (r *Register) Put(key record.Key, body []byte) {
 		r.cas[rest] = ca
 		r.version.Add(1)
 	}
-}
-
-func bucketNumber(rest string) (number byte, isBucket bool) {
-	digits, isBucket := strings.CutPrefix(rest, bucketPrefix)
-	n, err := strconv.ParseUint(digits, 10, 8)
-	return byte(n), isBucket && err == nil
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"vertebra/api/framework/trust"
 	"vertebra/api/framework/txn"
 	"vertebra/api/server/apitest"
 	"vertebra/storage/record"
@@ -18,7 +19,7 @@ func noon() time.Time { return time.Date(2030, 6, 1, 12, 0, 0, 0, time.UTC) }
 func addAndStore(t *testing.T, c *apitest.Cluster, revocations map[string]time.Time) {
 	t.Helper()
 	r := restarted(t, c)
-	r.Add(nil, revocations, c.Time)
+	r.addRevocations(revocations, c.Time)
 	r.prune(c.Time)
 	if err := r.Store(t.Context(), c); err != nil {
 		t.Fatal(err)
@@ -56,7 +57,7 @@ func TestNodesAgreeOnTheEarliestTimeInAnyOrder(t *testing.T) {
 			for range rng.IntN(50) {
 				name, since := fmt.Sprint(rng.IntN(600)), noon().Add(time.Duration(rng.IntN(100))*time.Hour)
 				if rng.IntN(10) == 0 {
-					since = Always()
+					since = trust.Always()
 				}
 				read[name] = since
 			}
@@ -67,7 +68,7 @@ func TestNodesAgreeOnTheEarliestTimeInAnyOrder(t *testing.T) {
 			}
 			// No node hears of the others' writes, so each must merge with what is stored.
 			node := nodes[rng.IntN(len(nodes))]
-			node.Add(nil, read, c.Time)
+			node.addRevocations(read, c.Time)
 			if err := node.Store(t.Context(), c); err != nil {
 				t.Fatal(err)
 			}
@@ -101,7 +102,7 @@ func TestALargeCRLIsStoredOnceAndInBoundedSpace(t *testing.T) {
 
 func TestHowLongRevocationsAreKept(t *testing.T) {
 	c := &apitest.Cluster{Time: noon()}
-	addAndStore(t, c, map[string]time.Time{"stolen": Always(), "dropped": noon(), "listed": noon()})
+	addAndStore(t, c, map[string]time.Time{"stolen": trust.Always(), "dropped": noon(), "listed": noon()})
 	for years := 1; years <= keptYears+1; years++ {
 		c.Time = noon().AddDate(years, 0, 0)
 		addAndStore(t, c, map[string]time.Time{"listed": noon()})
@@ -116,7 +117,7 @@ func TestRestoreKeepsLaterRevocations(t *testing.T) {
 	restored, later := &apitest.Cluster{Time: noon()}, &apitest.Cluster{Time: noon()}
 	before, after := map[string]time.Time{}, map[string]time.Time{}
 	for i := range 300 {
-		before[fmt.Sprint("before", i)], after[fmt.Sprint("after", i)] = noon(), Always()
+		before[fmt.Sprint("before", i)], after[fmt.Sprint("after", i)] = noon(), trust.Always()
 	}
 	addAndStore(t, restored, before)
 	addAndStore(t, later, after)
@@ -127,21 +128,23 @@ func TestRestoreKeepsLaterRevocations(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if _, size, _ := storedRecords(t, restored); size != 600*entryBytes || restarted(t, restored).Since("after7").IsZero() {
-		t.Errorf("the restored cluster has %d entries", size/entryBytes)
+	if _, size, _ := storedRecords(t, restored); size != 600*26 || restarted(t, restored).Since("after7").IsZero() {
+		t.Errorf("the restored cluster has %d entries", size/26)
 	}
 }
 
 // A record of any content must not stop the control group, or remove a revocation.
 func FuzzPut(f *testing.F) {
-	f.Add(bytes.Repeat([]byte{7}, 3*entryBytes+1))
+	f.Add(bytes.Repeat([]byte{7}, 3*layouts[suspensions].entryBytes()+1))
 	f.Fuzz(func(t *testing.T, body []byte) {
 		r, of := NewRegister(), idOf("stolen")
-		r.Add(nil, map[string]time.Time{"stolen": Always()}, noon())
+		r.addRevocations(map[string]time.Time{"stolen": trust.Always()}, noon())
 		r.Put(record.Key{Rest: caPrefix}, body)
-		r.Put(record.Key{Rest: bucketRest(of[0])}, body)
+		r.Put(record.Key{Rest: place{revocations, of[0]}.rest()}, body)
+		r.Put(record.Key{Rest: place{suspensions, of[0]}.rest()}, body)
+		r.Suspension("stolen")
 		r.Since("other")
-		if !bytes.Contains(r.bucket(of[0]), of[:]) {
+		if !bytes.Contains(r.bucket(place{revocations, of[0]}), of[:]) {
 			t.Error("the revocation is gone")
 		}
 	})

@@ -34,8 +34,8 @@ func reapply(tx *txn.Tx, later record.Record) error {
 		return err
 	}
 	body := later.Body
-	if _, isBucket := bucketNumber(later.Key.Rest); isBucket {
-		body = merge(restored.Body, later.Body)
+	if p, isBucket := placeOf(later.Key.Rest); isBucket {
+		body = p.layout().merge(restored.Body, later.Body)
 	}
 	if later.Version != 0 && !bytes.Equal(body, restored.Body) {
 		tx.BlindWrite(record.Write{Key: later.Key, Version: restored.Version + 1, Body: body})
@@ -88,9 +88,10 @@ func (r *Register) Run(ctx context.Context, c backend.Cluster, log *slog.Logger)
 func (r *Register) prune(now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for number := range r.buckets {
-		if r.replace(byte(number), r.bucket(byte(number)).pruned(now)) {
-			r.unstored[bucketRest(byte(number))] = true
+	for kind := range r.buckets {
+		for number := range r.buckets[kind] {
+			p := place{kind, byte(number)}
+			r.change(p, p.layout().pruned(r.bucket(p), now))
 		}
 	}
 }
@@ -128,9 +129,9 @@ func (r *Register) nextBatch(now time.Time) (batch []record.Write) {
 	size := 0
 	for _, rest := range slices.Sorted(maps.Keys(r.unstored)) {
 		w := record.Write{Key: record.Key{Subject: subject, Table: record.Revocations, Rest: rest}}
-		if number, isBucket := bucketNumber(rest); isBucket {
-			w.Body = r.bucket(number).pruned(now)
-			r.replace(number, w.Body)
+		if p, isBucket := placeOf(rest); isBucket {
+			w.Body = p.layout().pruned(r.bucket(p), now)
+			r.replace(p, w.Body)
 		} else {
 			w.Body = r.cas[rest].Raw
 		}
@@ -149,8 +150,8 @@ func mergeInto(tx *txn.Tx, batch []record.Write, now time.Time) (results []recor
 		if err != nil {
 			return nil, err
 		}
-		if _, isBucket := bucketNumber(w.Key.Rest); isBucket {
-			w.Body = merge(stored.Body, w.Body).pruned(now)
+		if p, isBucket := placeOf(w.Key.Rest); isBucket {
+			w.Body = p.layout().pruned(p.layout().merge(stored.Body, w.Body), now)
 		}
 		if !bytes.Equal(w.Body, stored.Body) {
 			tx.Put(w)

@@ -1,5 +1,6 @@
 // Package certs manages the --certs directory, which holds a node's certificates, the certificate authorities (CAs)
-// that it trusts, and its gossip keys. It can also generate such a directory for tests and trials.
+// that it trusts, and its gossip keys. It can also generate such a directory for tests and trials. It only reads and
+// watches the CAs and their lists; package trust decides what they mean.
 //
 // All files except gossip.keys are PEM-encoded:
 //
@@ -25,5 +26,7 @@
 //   - If a changed file is unusable, the previous version stays in use. Examples are a mismatched key, a certificate
 //     for another node, and one outside its validity period. Operators replace files one at a time, and a mistake must
 //     not stop a running node. [Open] rejects such a file, because the rest of it may trust too much.
+//   - A CRL file is also unusable if it is missing, or has an older list than before, while its CA is trusted.
+//     [CRLNumbers] carries that rule across a restart.
 //   - All methods are safe for concurrent use.
 package certs

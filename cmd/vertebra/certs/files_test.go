@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math/big"
 	"os"
 	"path/filepath"
 	"strings"
@@ -179,96 +178,6 @@ func TestStartRejectsWhatAReloadRejects(t *testing.T) {
 			writeText(t, file, whole)
 			if _, problems := running.Validities(); len(problems) > 0 {
 				t.Errorf("after the repair: %v", problems)
-			}
-		}
-	}
-}
-
-// issueUnder returns a new CA that expires after life. If like is set, it has that CA's name and key.
-func issueUnder(t *testing.T, by, like *credential, life time.Duration) *credential {
-	t.Helper()
-	form := Options{Now: time.Now(), Validity: life}.template(rand.Text())
-	form.IsCA, form.KeyUsage = true, x509.KeyUsageCertSign|x509.KeyUsageCRLSign
-	c, err := sign(rand.Reader, "", form, by)
-	if err == nil && like != nil {
-		form.Subject, c.key = like.certificate.Subject, like.key
-		der, _ := x509.CreateCertificate(rand.Reader, form, by.certificate, like.key.Public(), by.key)
-		c.certificate, err = x509.ParseCertificate(der)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	return &c
-}
-
-func bundleOf(cas ...*credential) (text string) {
-	for _, ca := range cas {
-		text += string(ca.files()[0].data)
-	}
-	return text
-}
-
-func listOf(t *testing.T, by, revoked *credential, at time.Time) string {
-	t.Helper()
-	return listWith(t, by, revoked, x509.RevocationListEntry{RevocationTime: at})
-}
-
-// listWith returns a CRL with one entry, whose serial number it sets.
-func listWith(t *testing.T, by, revoked *credential, entry x509.RevocationListEntry) string {
-	t.Helper()
-	entry.SerialNumber = revoked.certificate.SerialNumber
-	entries, at := []x509.RevocationListEntry{entry}, entry.RevocationTime
-	list := &x509.RevocationList{Number: big.NewInt(1), ThisUpdate: at, NextUpdate: at, RevokedCertificateEntries: entries}
-	der, err := x509.CreateRevocationList(rand.Reader, list, by.certificate, by.key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(pemfile.Encode(&pem.Block{Type: "X509 CRL", Bytes: der}))
-}
-
-func TestRevocationFollowsIssuers(t *testing.T) {
-	under := func(by *credential) *credential { return issueUnder(t, by, nil, time.Hour) }
-	root, otherRoot := under(nil), under(nil)
-	policy, sibling := under(root), under(root)
-	cards := under(policy)
-	card := under(cards)
-	crossed, expired := issueUnder(t, otherRoot, policy, time.Hour), issueUnder(t, root, policy, -30*time.Minute)
-	late := time.Now().Truncate(time.Second)
-	early, never := late.Add(-time.Minute), time.Time{}
-	chain, cross, stolen := bundleOf(root, policy, cards), bundleOf(otherRoot, crossed), listOf(t, root, policy, early)
-	for name, test := range map[string]struct {
-		cas, lists string
-		want       time.Time
-	}{
-		"the issuer":             {chain, listOf(t, policy, cards, late), late},
-		"its issuer":             {chain, stolen, early},
-		"the card later":         {chain, stolen + listOf(t, cards, card, late), early},
-		"listed twice":           {chain, stolen + listOf(t, root, policy, late), early},
-		"another CA":             {chain + bundleOf(sibling), listOf(t, root, sibling, late), never},
-		"without the root":       {bundleOf(policy, cards), listOf(t, policy, cards, late), late},
-		"a lone intermediate":    {bundleOf(cards, root, sibling), listOf(t, root, sibling, late), never},
-		"one of two paths":       {chain + cross, stolen, never},
-		"both paths":             {chain + cross, stolen + listOf(t, otherRoot, crossed, late), late},
-		"an expired predecessor": {chain + bundleOf(expired), stolen, early},
-		"an expired revoked CA":  {bundleOf(root, expired, cards), listOf(t, root, expired, early), early},
-	} {
-		dir := t.TempDir()
-		writeText(t, dir+"/ca", test.cas)
-		writeText(t, dir+"/crl", listOf(t, cards, under(cards), early))
-		signers, err := OpenSigners(dir+"/ca", dir+"/crl", slog.New(slog.DiscardHandler))
-		if err != nil {
-			t.Fatal(err)
-		}
-		connections := newAuthority(dir+"/ca", dir+"/crl", slog.New(slog.DiscardHandler))
-		// The second file is truncated, so it changes nothing.
-		for _, lists := range []string{test.lists, listOf(t, cards, under(cards), early) + test.lists[:100]} {
-			writeText(t, dir+"/crl", lists)
-			if got := signers.Revoked(card.certificate); !got.Equal(test.want) {
-				t.Errorf("%s: revoked from %v, want %v", name, got, test.want)
-			}
-			chains, err := card.certificate.Verify(x509.VerifyOptions{Roots: signers.Known()})
-			if got := connections.get().trusts(chains); err != nil || got != test.want.IsZero() {
-				t.Errorf("%s: a connection is trusted: %v, %v", name, got, err)
 			}
 		}
 	}

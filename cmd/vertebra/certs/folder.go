@@ -39,7 +39,7 @@ type Directory struct {
 // is written to log.
 func Open(dir, node string, now func() time.Time, log *slog.Logger) (f *Directory, err error) {
 	f = &Directory{dir: dir, now: now}
-	f.nodes = f.authority("nodes", log)
+	f.nodes = f.authority(role{name: "nodes"}, log)
 	if err := f.nodes.load(); err != nil {
 		return nil, err
 	}
@@ -79,21 +79,9 @@ func exists(file string) bool {
 	return !errors.Is(err, os.ErrNotExist)
 }
 
-// verifier returns the client verifier for the named CA. The CA's file is optional, and applies as soon as it appears,
-// unless unusable gives a reason why it cannot. Its removal is a failed reload, so that a port never opens by accident.
+// verifier returns the client verifier for the named CA, whose file is optional.
 func (f *Directory) verifier(name string, unusable error, log *slog.Logger) *clientVerifier {
-	by := f.authority(name, log)
-	read := by.read
-	by.read = func() (trustStore, error) {
-		if !by.last.hasCAs() && !exists(by.files[0]) { // watched holds its lock during a read
-			return trustStore{}, nil
-		}
-		if unusable != nil {
-			return trustStore{}, unusable
-		}
-		return read()
-	}
-	return &clientVerifier{by: by}
+	return &clientVerifier{by: f.authority(role{name: name, isOptional: true, unusable: unusable}, log), now: f.now}
 }
 
 func (f *Directory) pair(name string, log *slog.Logger, check func(*x509.Certificate, *x509.CertPool) error) *pair {
@@ -124,8 +112,10 @@ func newPair(certificateFile, keyFile string, log *slog.Logger, check func(*x509
 	}}
 }
 
-func (f *Directory) authority(name string, log *slog.Logger) *authority {
-	return newAuthority(f.path(name+"-ca.pem"), f.path(name+"-crl.pem"), log)
+// authority returns the authority for a kind of connection.
+func (f *Directory) authority(r role, log *slog.Logger) *authority {
+	r.keepsSeries = true
+	return newAuthority(r, f.path(r.name+"-ca.pem"), f.path(r.name+"-crl.pem"), log)
 }
 
 func (f *Directory) path(name string) string { return filepath.Join(f.dir, name) }
@@ -139,15 +129,15 @@ func (f *Directory) checkPeer(node string, c *x509.Certificate, between *x509.Ce
 	if len(c.URIs) == 0 || c.URIs[0].String() != name {
 		return fmt.Errorf("is for %v and this node is %s", c.URIs, name)
 	}
-	trust := f.nodes.get()
+	store := f.nodes.get()
 	for _, usage := range []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth} {
 		chains, err := c.Verify(x509.VerifyOptions{
-			Roots: trust.roots, Intermediates: between, CurrentTime: f.now(), KeyUsages: []x509.ExtKeyUsage{usage},
+			Roots: store.Roots(), Intermediates: between, CurrentTime: f.now(), KeyUsages: []x509.ExtKeyUsage{usage},
 		})
 		if err != nil {
 			return err
 		}
-		if !trust.trusts(chains) {
+		if !trustsAny(store, chains, f.now()) {
 			return errRevoked
 		}
 	}
@@ -157,8 +147,9 @@ func (f *Directory) checkPeer(node string, c *x509.Certificate, between *x509.Ce
 // Peer returns the TLS configuration for connections between nodes.
 func (f *Directory) Peer() *transport.TLS {
 	return &transport.TLS{Certificate: f.peer.certificate, Trust: func() transport.Trust {
-		trust := f.nodes.get()
-		return transport.Trust{Roots: trust.roots, Revoked: trust.isRevoked}
+		store := f.nodes.get()
+		isRevoked := func(c *x509.Certificate) bool { return store.Revokes(c, f.now()) }
+		return transport.Trust{Roots: store.Roots(), Revoked: isRevoked}
 	}}
 }
 
@@ -193,10 +184,10 @@ func (f *Directory) GossipKeys() ([][]byte, error) {
 func (f *Directory) ServesTLS() bool { return f.server != nil }
 
 // RequiresClientCert reports whether clients must present a certificate.
-func (f *Directory) RequiresClientCert() bool { return f.server != nil && f.clients.by.get().hasCAs() }
+func (f *Directory) RequiresClientCert() bool { return f.server != nil && f.clients.by.get().HasCAs() }
 
 // RequiresOperatorCert reports whether the admin port requires mutual TLS.
-func (f *Directory) RequiresOperatorCert() bool { return f != nil && f.operators.by.get().hasCAs() }
+func (f *Directory) RequiresOperatorCert() bool { return f != nil && f.operators.by.get().HasCAs() }
 
 // Server returns the TLS 1.3 configuration for a client port with the given ALPN protocols, or nil if there is no
 // server certificate. If there is a client CA, the handshake fails without a certificate from that CA.

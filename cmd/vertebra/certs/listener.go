@@ -8,6 +8,9 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"time"
+
+	"vertebra/api/framework/trust"
 )
 
 // errRevoked means that an otherwise valid certificate has been revoked.
@@ -45,7 +48,7 @@ func (l *adminListener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	if l.door.by.get().hasCAs() {
+	if l.door.by.get().HasCAs() {
 		return tls.Server(conn, l.config), nil
 	}
 	l.door.keep(conn, nil)
@@ -54,8 +57,9 @@ func (l *adminListener) Accept() (net.Conn, error) {
 
 // clientVerifier verifies client certificates against an authority and tracks the connections that it has accepted.
 type clientVerifier struct {
-	by *authority
-	mu sync.Mutex
+	by  *authority
+	now func() time.Time
+	mu  sync.Mutex
 	// conns holds the verified chains of each connection. One that was accepted without a CA has none.
 	conns map[net.Conn][][]*x509.Certificate
 }
@@ -121,12 +125,12 @@ func (f *Directory) Recheck() (cut int) {
 	now := f.now()
 	isExpired := func(c *x509.Certificate) bool { return now.After(c.NotAfter) }
 	for _, d := range []*clientVerifier{f.clients, f.operators} {
-		trust := d.by.get()
-		if !trust.hasCAs() {
+		store := d.by.get()
+		if !store.HasCAs() {
 			continue
 		}
 		isValid := func(chain []*x509.Certificate) bool {
-			return trust.trustsChain(chain) && !slices.ContainsFunc(chain, isExpired)
+			return store.TrustsChain(chain, now) && !slices.ContainsFunc(chain, isExpired)
 		}
 		for conn, chains := range d.list() {
 			if !slices.ContainsFunc(chains, isValid) {
@@ -138,32 +142,25 @@ func (f *Directory) Recheck() (cut int) {
 	return cut
 }
 
-// trusts reports whether any chain ends at a trusted CA and contains no revoked certificate.
-func (t trustStore) trusts(chains [][]*x509.Certificate) bool {
-	return slices.ContainsFunc(chains, t.trustsChain)
-}
-
-func (t trustStore) trustsChain(chain []*x509.Certificate) bool {
-	if len(chain) == 0 || slices.ContainsFunc(chain, t.isRevoked) {
-		return false
-	}
-	return t.known[string(chain[len(chain)-1].Raw)]
+// trustsAny reports whether any chain ends at a trusted CA and contains no revoked certificate.
+func trustsAny(store *trust.Store, chains [][]*x509.Certificate, now time.Time) bool {
+	return slices.ContainsFunc(chains, func(chain []*x509.Certificate) bool { return store.TrustsChain(chain, now) })
 }
 
 // configForClient returns a GetConfigForClient function that verifies each client against the current CAs and CRLs.
 func (d *clientVerifier) configForClient(base *tls.Config) func(*tls.ClientHelloInfo) (*tls.Config, error) {
 	return func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-		trust := d.by.get()
-		if !trust.hasCAs() {
+		store := d.by.get()
+		if !store.HasCAs() {
 			d.keep(hello.Conn, nil)
 			return nil, nil // the handshake continues with base
 		}
 		c := base.Clone()
 		c.GetConfigForClient = nil
-		c.ClientAuth, c.ClientCAs = tls.RequireAndVerifyClientCert, trust.roots
+		c.ClientAuth, c.ClientCAs = tls.RequireAndVerifyClientCert, store.Roots()
 		c.SessionTicketsDisabled = true // a reconnecting client must present its certificate again
 		c.VerifyConnection = func(s tls.ConnectionState) error {
-			if !trust.trusts(s.VerifiedChains) {
+			if !trustsAny(store, s.VerifiedChains, d.now()) {
 				return errRevoked
 			}
 			d.keep(hello.Conn, s.VerifiedChains)

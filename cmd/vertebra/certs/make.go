@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"vertebra/api/framework/pemfile"
+	"vertebra/api/framework/trust"
 	"vertebra/consensus/transport"
 )
 
@@ -56,8 +57,8 @@ func Make(dir string, o Options) error {
 }
 
 // Extend uses the CAs of a directory that [Make] has filled to issue certificates for the nodes that have none, and
-// returns those nodes. It changes no existing file, and ignores o.Operators and o.Prescribers.
-// If no node is new, it returns os.ErrExist.
+// returns those nodes. It adds the prescribers' files if o asks for them and dir has none. It changes no existing file,
+// and ignores o.Operators. If there is nothing to add, it returns os.ErrExist.
 func Extend(dir string, o Options) (added []string, err error) {
 	nodes, err := loadAuthority(dir, "nodes-ca", o.Random)
 	if err != nil {
@@ -78,7 +79,14 @@ func Extend(dir string, o Options) (added []string, err error) {
 		}
 		added, files = append(added, node), append(files, issued...)
 	}
-	if len(added) == 0 {
+	if o.Prescribers && !exists(filepath.Join(dir, PrescribersCA)) {
+		issued, err := o.prescriberFiles()
+		if err != nil {
+			return nil, err
+		}
+		files = append(files, issued...)
+	}
+	if len(files) == 0 {
 		return nil, fmt.Errorf("%s: %w", filepath.Join(dir, o.Nodes[0]+".pem"), os.ErrExist)
 	}
 	return added, createFiles(dir, files)
@@ -205,7 +213,7 @@ const cardKeyBits = 2048
 
 // prescriberFiles generates a CA for prescribers, its empty CRL and one card.
 func (o Options) prescriberFiles() ([]file, error) {
-	ca, err := o.authority("prescribers-ca", "Vertebra prescribers")
+	ca, err := o.authority("prescribers-ca", trust.TrialCA)
 	if err != nil {
 		return nil, err
 	}

@@ -45,4 +45,13 @@ func TestExtendIssuesFromTheExistingCAs(t *testing.T) {
 	if _, err := Extend(dir, o); !errors.Is(err, os.ErrExist) {
 		t.Errorf("without a new node: %v", err)
 	}
+	o.Prescribers = true
+	hadPrescribers := exists(filepath.Join(dir, PrescribersCA))
+	if _, err := Extend(dir, o); err != nil || hadPrescribers {
+		t.Fatalf("adding the prescribers' files: %v; they were there before: %v", err, hadPrescribers)
+	}
+	store, err := readStore(filepath.Join(dir, PrescribersCA), filepath.Join(dir, PrescribersCRL))
+	if err != nil || !store.HasTrialCA() {
+		t.Errorf("the prescribers' CA is not known as a trial's: %v", err)
+	}
 }

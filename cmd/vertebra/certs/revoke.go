@@ -23,9 +23,15 @@ func Revoke(dir, authority string, names []string, now time.Time, random io.Read
 		return fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
 	path := filepath.Join(dir, authority+"-crl.pem")
-	entries, others, err := revokedBefore(path, by.Leaf)
+	before, others, err := revokedBefore(path, by.Leaf)
 	if err != nil {
 		return err
+	}
+	entries := before.RevokedCertificateEntries
+	// Nodes reject a number that goes back, even if the clock has.
+	number := big.NewInt(now.UnixNano())
+	if before.Number != nil && before.Number.Cmp(number) >= 0 {
+		number.Add(before.Number, big.NewInt(1))
 	}
 	for _, name := range names {
 		file := filepath.Join(dir, name+".pem")
@@ -47,7 +53,7 @@ func Revoke(dir, authority string, names []string, now time.Time, random io.Read
 	}
 	signer, _ := by.PrivateKey.(crypto.Signer) // every key that crypto/tls parses is a Signer
 	list, err := x509.CreateRevocationList(random, &x509.RevocationList{
-		Number: big.NewInt(now.UnixNano()), ThisUpdate: now, NextUpdate: by.Leaf.NotAfter, RevokedCertificateEntries: entries,
+		Number: number, ThisUpdate: now, NextUpdate: by.Leaf.NotAfter, RevokedCertificateEntries: entries,
 	}, by.Leaf, signer)
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrInvalid, err)
@@ -55,12 +61,12 @@ func Revoke(dir, authority string, names []string, now time.Time, random io.Read
 	return putFile(path, append(pem.EncodeToMemory(&pem.Block{Type: "X509 CRL", Bytes: list}), others...))
 }
 
-// revokedBefore returns the entries of the first CRL in a file, which by must have signed. It also returns the rest of
-// the file, which holds the other CA's CRL during a rotation.
-func revokedBefore(path string, by *x509.Certificate) (entries []x509.RevocationListEntry, others []byte, err error) {
+// revokedBefore returns the first CRL in a file, which by must have signed, or an empty one if there is no file. It also
+// returns the rest of the file, which holds the other CA's CRL during a rotation.
+func revokedBefore(path string, by *x509.Certificate) (list *x509.RevocationList, others []byte, err error) {
 	blocks, err := pemfile.Blocks(path)
 	if errors.Is(err, os.ErrNotExist) {
-		return nil, nil, nil
+		return &x509.RevocationList{}, nil, nil
 	}
 	if err != nil {
 		return nil, nil, invalid(err)
@@ -68,21 +74,25 @@ func revokedBefore(path string, by *x509.Certificate) (entries []x509.Revocation
 	if len(blocks) == 0 {
 		return nil, nil, fmt.Errorf("%w: %s holds no CRL", ErrInvalid, path)
 	}
-	list, err := x509.ParseRevocationList(blocks[0].Bytes)
+	list, err = x509.ParseRevocationList(blocks[0].Bytes)
 	if err == nil {
 		err = list.CheckSignatureFrom(by)
 	}
 	if err != nil {
 		return nil, nil, fmt.Errorf("%w: %s: %w", ErrInvalid, path, err)
 	}
-	return list.RevokedCertificateEntries, pemfile.Encode(blocks[1:]...), nil
+	return list, pemfile.Encode(blocks[1:]...), nil
 }
 
-// putFile replaces a file by renaming, so that readers never see a partial file.
+// putFile replaces a file by renaming, so that readers never see a partial file, even after a power cut.
 func putFile(path string, data []byte) error {
-	part := path + ".part"
-	if err := os.WriteFile(part, data, 0o600); err != nil {
+	part, err := os.OpenFile(path+".part", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
 		return err
 	}
-	return os.Rename(part, path)
+	_, err = part.Write(data)
+	if err := errors.Join(err, part.Sync(), part.Close()); err != nil {
+		return err
+	}
+	return os.Rename(part.Name(), path)
 }

@@ -93,8 +93,8 @@ func TestCARotation(t *testing.T) {
 	is := func(when string, want ...[]byte) {
 		t.Helper()
 		have := f.nodes.get()
-		if len(have.known) != len(want) {
-			t.Errorf("%s: %d authorities", when, len(have.known))
+		if len(have.CAs()) != len(want) {
+			t.Errorf("%s: %d authorities", when, len(have.CAs()))
 		}
 	}
 	is("at first", first)
@@ -241,8 +241,11 @@ func TestRevokeKeepsOtherCRLs(t *testing.T) {
 		}
 	}
 	revoke(dir, "n2")
-	trust, err := readTrusted(filepath.Join(dir, "nodes-ca.pem"), filepath.Join(dir, "nodes-crl.pem"))
-	if err != nil || len(trust.revoked) != 3 {
-		t.Errorf("%d certificates are revoked, want 3: %v", len(trust.revoked), err)
+	store, err := readStore(filepath.Join(dir, "nodes-ca.pem"), filepath.Join(dir, "nodes-crl.pem"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if store.Entries() != 3 {
+		t.Errorf("%d certificates are revoked, want 3", store.Entries())
 	}
 }

@@ -81,11 +81,11 @@ func (p *pair) terms() (terms []Validity, err error) {
 }
 
 func (a *authority) terms() (terms []Validity, err error) {
-	trust, err := a.refresh()
-	for i, c := range trust.authorities {
+	store, err := a.refresh()
+	for i, c := range store.CAs() {
 		terms = append(terms, Validity{File: a.files[0], Number: i + 1, NotBefore: c.NotBefore, NotAfter: c.NotAfter})
 	}
-	for i, list := range trust.lists {
+	for i, list := range store.Terms() {
 		if !list.NextUpdate.IsZero() {
 			terms = append(terms, Validity{File: a.files[1], Number: i + 1, IsCRL: true, NotBefore: list.ThisUpdate, NotAfter: list.NextUpdate})
 		}

@@ -79,6 +79,7 @@ func Start(ctx context.Context, s Settings, with Deps) (_ *Running, err error) {
 		return nil, err
 	}
 	ports.node = node
+	s.CRLNumbers.Start(working, with.Log) // the data directory now exists, and is locked
 	ports.services.Started(node)
 	node.SlowLog().SetThreshold(s.SlowRequest)
 	node.StartSlowLog()

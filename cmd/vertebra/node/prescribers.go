@@ -32,7 +32,8 @@ func (s *Settings) OpenPrescribers(log *slog.Logger) (*certs.Signers, error) {
 	if err != nil {
 		return nil, &cli.SettingError{Name: "prescribers-ca", Reason: err.Error()}
 	}
-	if lacks := prescribers.Lacks(); lacks != "" {
+	policy := message.Signatures{Verified: true, Authorities: prescribers}
+	if lacks := policy.Lacks(); lacks != "" {
 		log.Warn("new prescriptions are rejected until you install "+lacks, "ca", cas, "crl", lists)
 	}
 	if overdue := prescribers.Overdue(time.Now()); overdue > 0 {

@@ -127,6 +127,8 @@ type Settings struct {
 	CertDirectory *certs.Directory `koanf:"-"`
 	// Prescribers is the result of OpenPrescribers. It is nil in a sandbox.
 	Prescribers *certs.Signers `koanf:"-"`
+	// CRLNumbers remembers the newest CRLs of CertDirectory and Prescribers. It is nil in a sandbox.
+	CRLNumbers *certs.CRLNumbers `koanf:"-"`
 	// Proxy is loaded from ProxyCA, ProxyCert and ProxyKey.
 	Proxy *certs.Proxy `koanf:"-"`
 	// InternalPorts is shared by the nodes of a sandbox.

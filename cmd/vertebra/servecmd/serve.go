@@ -64,7 +64,7 @@ file.`,
 	flags.String("proxy-ca", "", "CA file for verifying the providers that the retrieval proxy calls (default the system's CAs)")
 	flags.String("proxy-cert", "", "client certificate file that the retrieval proxy presents to providers (default none)")
 	flags.String("proxy-key", "", "private key file of --proxy-cert")
-	flags.String("prescribers-crl", "", "file with a revocation list (CRL) for each CA that issues prescriber certificates "+
+	flags.String("prescribers-crl", "", "file with a revocation list (CRL) for each CA of --prescribers-ca "+
 		"(default prescribers-crl.pem in --certs)")
 	flags.StringSlice("public-url", nil, "base URL that clients use to reach this node; repeatable")
 	flags.StringSlice("trusted-balancer", nil,
@@ -112,6 +112,9 @@ func runServe(ctx context.Context, p *node.Runner, s node.Settings, log *slog.Lo
 		return fmt.Errorf("certificates of the retrieval proxy: %w", err)
 	}
 	if s.Prescribers, err = s.OpenPrescribers(log); err != nil {
+		return err
+	}
+	if s.CRLNumbers, err = certs.OpenCRLNumbers(s.Data, s.CertDirectory, s.Prescribers); err != nil {
 		return err
 	}
 	ctx, end := context.WithCancel(ctx)

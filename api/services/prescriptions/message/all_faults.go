@@ -15,6 +15,9 @@ func withAllFaults(b *Bundle, err error, check func(*contentCheck)) error {
 	if !ok {
 		return err
 	}
+	if issue.Status >= 500 { // the fault is the node's, and the detail says what it lacks
+		return err
+	}
 	c := contentCheck{Bundle: b, faults: contentRules.Check(b.root)}
 	c.expect(fhir.IsUUID(text(b.root, "identifier", "value")), b.root, "identifier.value", "must be a UUID")
 	check(&c)

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"crypto/x509"
 	"time"
+
+	"vertebra/api/framework/trust"
 )
 
 // ChecksRevocation reports whether the policy has CAs, without which no order is ever revoked.
@@ -23,16 +25,13 @@ func (s Signatures) IsRevoked(order []byte, arrived time.Time) bool {
 	if err != nil {
 		return false
 	}
-	if !s.Authorities.MayBeRevoked(der) {
+	state := s.Authorities.Current()
+	if !state.MayBeListed(der) {
 		return false
 	}
 	certificate, err := x509.ParseCertificate(der)
-	return err == nil && isRevokedAt(s.Authorities, certificate, arrived)
-}
-
-func isRevokedAt(by Authorities, certificate *x509.Certificate, arrived time.Time) bool {
-	since := by.Revoked(certificate)
-	return !since.IsZero() && !since.After(arrived)
+	// Every other reason was ruled out when the order arrived, and a repeat must outlive its card and its CA.
+	return err == nil && state.Judge(certificate, arrived, arrived).Reason == trust.Listed
 }
 
 // storedSignatureData is like signatureData, for an order in its stored form, which has no white space or escaped

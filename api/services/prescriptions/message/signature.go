@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/framework/trust"
 )
 
 // Signatures is the policy for the signatures of orders. The zero value requires a signature but does not verify it.
@@ -21,22 +22,24 @@ type Signatures struct {
 	// Verified checks the signature against its embedded certificate. An order that fails is stored, and its release
 	// fails.
 	Verified bool
-	// If set, one of the Authorities must vouch for the certificate of a new order. Every production node sets it.
+	// If set, the Authorities must trust the certificate of a new order. Every production node sets it.
 	Authorities Authorities
+	// If set, OnUnknown is called when a new order is rejected because the Authorities do not know its certificate.
+	OnUnknown func(UnknownCard)
 }
 
-// Authorities provides the current CAs for prescribers. It must be safe for concurrent use.
+// Authorities provides what a node knows about the prescribers' certificates. It must be safe for concurrent use.
 type Authorities interface {
-	// Known returns the certificates of all CAs that the cluster knows, including those that it no longer trusts.
-	Known() *x509.CertPool
-	// Vouches reports whether this node trusts one of them now, and knows its revocations.
-	Vouches(ca *x509.Certificate) bool
-	// Lacks returns what an operator must install before any certificate can be trusted, or "".
-	Lacks() string
-	// Revoked returns the time from which a certificate's signatures are invalid, or zero.
-	Revoked(*x509.Certificate) time.Time
-	// MayBeRevoked reports false if Revoked would return zero for a DER-encoded certificate. It is cheaper than parsing.
-	MayBeRevoked(der []byte) bool
+	Current() *trust.State
+}
+
+// UnknownCard is a prescriber's certificate that a node cannot judge.
+type UnknownCard struct {
+	Certificate *x509.Certificate
+	// Signed is the time that its signature states.
+	Signed time.Time
+	// Lacks says what an operator must install.
+	Lacks string
 }
 
 // check reports whether the signature of a new order fails verification. It returns an error if there is no signature,
@@ -52,22 +55,35 @@ func (s Signatures) check(b *Bundle, now time.Time) (fails bool, err error) {
 	if !s.Verified {
 		return false, nil
 	}
-	why := s.verify(b, data, now)
-	// The node's files may be incomplete or out of date, and a sound order that was stored as invalid would be lost.
-	if why == certificateUnlisted {
-		return false, cannotJudge("the CA that issued the prescriber's certificate and its CRL, " +
-			"in the files of --prescribers-ca and --prescribers-crl")
+	why, unknown := s.judge(b, data, now)
+	if unknown == nil {
+		return why != "", nil
 	}
-	return why != "", nil
+	// The node's files may be incomplete or out of date, and a sound order that was stored as invalid would be lost.
+	if s.OnUnknown != nil {
+		s.OnUnknown(*unknown)
+	}
+	return false, cannotJudge(unknown.Lacks)
+}
+
+// Lacks returns what an operator must install before any certificate can be trusted, or "".
+func (s Signatures) Lacks() string {
+	if !s.ChecksRevocation() {
+		return ""
+	}
+	switch files := s.Authorities.Current().Files(); {
+	case !files.HasCAs():
+		return "the prescribers' CAs and their CRLs, in the files of --prescribers-ca and --prescribers-crl"
+	case !files.HasListForCards():
+		return "the CRLs of the prescribers' CAs, in the file of --prescribers-crl"
+	}
+	return ""
 }
 
 // CheckReady returns an error if the node could trust no signature at all. An order that was stored would then fail only
 // when the patient reaches a pharmacy.
 func (s Signatures) CheckReady() error {
-	if !s.ChecksRevocation() {
-		return nil
-	}
-	if lacks := s.Authorities.Lacks(); lacks != "" {
+	if lacks := s.Lacks(); lacks != "" {
 		return cannotJudge(lacks)
 	}
 	return nil
@@ -217,23 +233,55 @@ const (
 // a huge key could take minutes.
 const maxSignerBits = 8192
 
-// verify returns why a signature is invalid, or "" if it is valid.
-//
-// It rebuilds SignedInfo from the parsed fields, which defeats XML signature wrapping.
+// verify is like judge, for a caller that does not ask what is missing.
+func (s Signatures) verify(b *Bundle, data string, came time.Time) string {
+	why, _ := s.judge(b, data, came)
+	return why
+}
+
+// judge returns why a signature is invalid, or "" if it is valid. It also returns the card if the signature is right,
+// and the only fault is that the authorities do not know the card.
 //
 // The certificate is also checked at the order's arrival time, came, because a thief can backdate a signature. If that
 // is unknown, came is zero, and the signing time is used.
-func (s Signatures) verify(b *Bundle, data string, came time.Time) string {
+func (s Signatures) judge(b *Bundle, data string, came time.Time) (why string, unknown *UnknownCard) {
+	certificate, signed, why := signerOf(b, data)
+	if why != "" || s.Authorities == nil {
+		return why, nil
+	}
+	if came.IsZero() {
+		came = signed
+	}
+	switch verdict := s.Authorities.Current().Judge(certificate, signed, came); verdict.Reason {
+	case trust.Covered:
+		return "", nil
+	case trust.NoCA:
+		return certificateUntrusted, &UnknownCard{certificate, signed, verdict.Missing + ", in the file of --prescribers-ca"}
+	case trust.NoList:
+		return certificateUnlisted, &UnknownCard{certificate, signed, verdict.Missing + ", in the file of --prescribers-crl"}
+	case trust.Listed:
+		return certificateRevoked, nil
+	case trust.Outdated:
+		return certificateOutdated, nil
+	}
+	return certificateUntrusted, nil
+}
+
+// signerOf returns the certificate that has signed an order and the time of its signature, or else why the signature is
+// invalid.
+//
+// It rebuilds SignedInfo from the parsed fields, which defeats XML signature wrapping.
+func signerOf(b *Bundle, data string) (certificate *x509.Certificate, signed time.Time, why string) {
 	x, ok := decodeSignature(data)
 	if !ok {
-		return signatureUnreadable
+		return nil, signed, signatureUnreadable
 	}
 	for _, a := range algorithms {
 		if a.signature == x.SignatureMethod.Algorithm && a.digest == x.DigestMethod.Algorithm {
-			return x.verify(b, a, s.Authorities, came)
+			return x.verify(b, a)
 		}
 	}
-	return signatureUnreadable
+	return nil, signed, signatureUnreadable
 }
 
 // decodeSignature parses the value of Provenance.signature.data.
@@ -253,75 +301,39 @@ func decodeBase64(text string) ([]byte, error) {
 	return base64.StdEncoding.DecodeString(stripped(text))
 }
 
-func (s *xmlSignature) verify(b *Bundle, a algorithm, authorities Authorities, came time.Time) string {
+// verify is like signerOf, for a parsed signature and its algorithm.
+func (s *xmlSignature) verify(b *Bundle, a algorithm) (certificate *x509.Certificate, signed time.Time, why string) {
 	digest := base64.StdEncoding.EncodeToString(a.sum(fragments(b)))
 	if stripped(s.DigestValue) != digest {
-		return signatureMismatch
+		return nil, signed, signatureMismatch
 	}
 	value, err := decodeBase64(s.Value)
 	if err != nil {
-		return signatureUnreadable
+		return nil, signed, signatureUnreadable
 	}
 	der, err := decodeBase64(s.Certificate)
 	if err != nil {
-		return certificateUnusable
+		return nil, signed, certificateUnusable
 	}
-	certificate, err := x509.ParseCertificate(der)
+	certificate, err = x509.ParseCertificate(der)
 	if err != nil {
-		return certificateUnusable
+		return nil, signed, certificateUnusable
 	}
 	key, ok := certificate.PublicKey.(*rsa.PublicKey)
 	if !ok || key.N.BitLen() > maxSignerBits {
-		return certificateUnusable
+		return nil, signed, certificateUnusable
 	}
 	signed, dated := parseTime(at(b.resource("Provenance"), "signature").Get("when"))
 	if !dated {
 		signed = certificate.NotBefore
 	}
 	if signed.Before(certificate.NotBefore) || signed.After(certificate.NotAfter) {
-		return certificateExpired
-	}
-	if came.IsZero() {
-		came = signed
-	}
-	if why := certified(authorities, certificate, signed, came); why != "" {
-		return why
+		return nil, signed, certificateExpired
 	}
 	if rsa.VerifyPKCS1v15(key, a.hash, a.sum([]byte(a.signedInfo(digest))), value) != nil {
-		return signatureUnreadable
+		return nil, signed, signatureUnreadable
 	}
-	return ""
-}
-
-// arrivalGrace is how far outside its certificate's validity an order may arrive. It allows for a system that queues its
-// orders during an outage.
-const arrivalGrace = 7 * 24 * time.Hour
-
-// certified returns why a certificate is not trusted, or "" if it is or the policy has no CAs.
-func certified(by Authorities, certificate *x509.Certificate, signed, came time.Time) string {
-	if by == nil {
-		return ""
-	}
-	chains, err := certificate.Verify(x509.VerifyOptions{Roots: by.Known(), CurrentTime: signed, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}})
-	if err != nil {
-		return certificateUntrusted
-	}
-	if isRevokedAt(by, certificate, came) {
-		return certificateRevoked
-	}
-	// A CRL omits expired certificates, so its silence about one proves nothing.
-	isOutdated := func(c *x509.Certificate) bool {
-		return came.After(c.NotAfter.Add(arrivalGrace)) || came.Before(c.NotBefore.Add(-arrivalGrace))
-	}
-	chains = slices.DeleteFunc(chains, func(chain []*x509.Certificate) bool { return slices.ContainsFunc(chain, isOutdated) })
-	if len(chains) == 0 {
-		return certificateOutdated
-	}
-	// Every CA is a root, so a chain ends at the certificate's issuer.
-	if !slices.ContainsFunc(chains, func(chain []*x509.Certificate) bool { return by.Vouches(chain[len(chain)-1]) }) {
-		return certificateUnlisted
-	}
-	return ""
+	return certificate, signed, ""
 }
 
 // IsValid reports whether a stored order matches its signature. It is always true if signatures are not verified.

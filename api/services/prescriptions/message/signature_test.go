@@ -1,10 +1,10 @@
 package message
 
 import (
+	"cmp"
 	"crypto/rand"
 	"crypto/rsa"
 	"crypto/x509"
-	"crypto/x509/pkix"
 	"encoding/base64"
 	"math/big"
 	"strings"
@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/framework/trust"
+	"vertebra/api/framework/trust/trusttest"
 	"vertebra/api/services/prescriptions"
 )
 
@@ -21,30 +23,39 @@ type signer struct {
 	certificate *x509.Certificate
 }
 
-// newSigner returns a signer certified by another, or a self-signed one if by is nil.
-func newSigner(t *testing.T, by *signer) *signer {
+func yearAround(name string) trusttest.Form {
+	return trusttest.Form{Name: name, From: noon.AddDate(-1, 0, 0), To: noon.AddDate(1, 0, 0)}
+}
+
+// newSigner returns a signer that a CA has certified, or a self-signed one if by is nil.
+func newSigner(t *testing.T, by *trusttest.Holder) *signer {
 	t.Helper()
-	key, err := rsa.GenerateKey(rand.Reader, 2048)
+	key, err := rsa.GenerateKey(rand.Reader, 1024)
 	if err != nil {
 		t.Fatal(err)
 	}
-	template := &x509.Certificate{
-		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "prescriber"}, NotBefore: noon.AddDate(-1, 0, 0), NotAfter: noon.AddDate(1, 0, 0),
-		BasicConstraintsValid: true, IsCA: by == nil,
+	form := yearAround("prescriber")
+	form.Key = key
+	return &signer{key, form.IssuedBy(by).Certificate}
+}
+
+func newCA(name string) *trusttest.Holder {
+	form := yearAround(name)
+	form.IsCA, form.To = true, noon.AddDate(2, 0, 0)
+	return form.IssuedBy(nil)
+}
+
+// trusting returns the policy of a node that has a CA and its CRL. If revoked is set, the card was revoked at that time.
+func trusting(t *testing.T, ca *trusttest.Holder, card *signer, revoked time.Time) Signatures {
+	t.Helper()
+	node, list := &trusttest.Node{}, trusttest.List{Issued: noon}
+	if !revoked.IsZero() {
+		list.Entries = []trusttest.Entry{{Of: &trusttest.Holder{Certificate: card.certificate}, At: revoked}}
 	}
-	if by == nil {
-		template.Subject.CommonName = "authority"
-		by = &signer{key, template}
-	}
-	der, err := x509.CreateCertificate(rand.Reader, template, by.certificate, &key.PublicKey, by.key)
-	if err != nil {
+	if err := node.Install([]*trusttest.Holder{ca}, list.SignedBy(ca)); err != nil {
 		t.Fatal(err)
 	}
-	certificate, err := x509.ParseCertificate(der)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return &signer{key, certificate}
+	return Signatures{Verified: true, Authorities: node}
 }
 
 // sign returns the order with a signature.
@@ -96,39 +107,18 @@ func TestWhatItemsReferToIsSigned(t *testing.T) {
 	}
 }
 
-// oneAuthority is a CA. If revoked is set, all its certificates were revoked at that time.
-type oneAuthority struct {
-	*signer
-	revoked  time.Time
-	unlisted bool
-}
-
-func (a *oneAuthority) Known() *x509.CertPool {
-	pool := x509.NewCertPool()
-	pool.AddCert(a.certificate)
-	return pool
-}
-
-func (a *oneAuthority) Vouches(*x509.Certificate) bool { return !a.unlisted }
-
-func (a *oneAuthority) Lacks() string { return "" }
-
-func (a *oneAuthority) Revoked(*x509.Certificate) time.Time { return a.revoked }
-
-func (a *oneAuthority) MayBeRevoked([]byte) bool { return !a.revoked.IsZero() }
-
 // An order that arrives after the revocation fails, whatever its date. Earlier orders still verify.
 func TestARevokedPrescriberSignsNoMore(t *testing.T) {
-	authority := &oneAuthority{signer: newSigner(t, nil)}
-	asked := Signatures{Verified: true, Authorities: authority}
+	ca := newCA("authority")
+	card := newSigner(t, ca)
 	root := tree(t, fixture(t, "order.json"))
 	at((&Bundle{root: root}).resource("Provenance"), "signature").Set("when", fhir.NewString(noon.Add(-time.Hour).Format(time.RFC3339)))
-	body := newSigner(t, authority.signer).sign(t, algorithms[0], root.JSON())
+	body := card.sign(t, algorithms[0], root.JSON())
 	for _, c := range []struct {
 		revoked         time.Time
 		fails, verifies bool
 	}{{time.Time{}, false, true}, {noon.Add(time.Minute), false, true}, {noon.Add(-time.Minute), true, true}, {noon.Add(-2 * time.Hour), true, false}} {
-		authority.revoked = c.revoked
+		asked := trusting(t, ca, card, c.revoked)
 		if got := orderOf(t, body, asked).SignatureFails; got != c.fails {
 			t.Errorf("revoked at %s: the signature fails: %v", c.revoked, got)
 		}
@@ -157,29 +147,51 @@ func TestAGiantKeySignsNothing(t *testing.T) {
 	}
 }
 
-func TestOnlyWhoIsCertifiedSigns(t *testing.T) {
-	authority, order := newSigner(t, nil), fixture(t, "order.json")
-	asked := Signatures{Verified: true, Authorities: &oneAuthority{signer: authority}}
-	for _, c := range []struct {
-		who   string
-		by    *signer
-		fails bool
-	}{{"a prescriber", newSigner(t, authority), false}, {"anybody", newSigner(t, nil), true}, {"a prescriber of others", newSigner(t, newSigner(t, nil)), true}} {
-		body := c.by.sign(t, algorithms[0], order)
-		if got := orderOf(t, body, asked).SignatureFails; got != c.fails {
-			t.Errorf("%s: the signature fails: %v", c.who, got)
+// A right signature that the node cannot judge is rejected, because it would be stored as invalid for good.
+func TestAnUnknownCardIsRejectedOnArrival(t *testing.T) {
+	ca, unlisted := newCA("authority"), newCA("unlisted")
+	node := &trusttest.Node{}
+	if err := node.Install([]*trusttest.Holder{ca, unlisted}, trusttest.List{Issued: noon}.SignedBy(ca)); err != nil {
+		t.Fatal(err)
+	}
+	policy := Signatures{Verified: true, Authorities: node}
+	sound, stranger := newSigner(t, ca), newSigner(t, newCA("others"))
+	for name, test := range map[string]struct {
+		by         *signer
+		lacks, why string
+	}{
+		"a prescriber":       {sound, "", ""},
+		"a self-signed card": {newSigner(t, nil), "self-signed card, in the file of --prescribers-ca", certificateUntrusted},
+		"an unknown CA":      {stranger, `"CN=others", in the file of --prescribers-ca`, certificateUntrusted},
+		"a CA without a CRL": {newSigner(t, unlisted), `"CN=unlisted", in the file of --prescribers-crl`, certificateUnlisted},
+		"a wrong signature":  {&signer{sound.key, stranger.certificate}, "", signatureUnreadable},
+	} {
+		body := test.by.sign(t, algorithms[0], fixture(t, "order.json"))
+		b, err := ReadBundle(body)
+		if err != nil {
+			t.Fatal(err)
 		}
-		resp, err := asked.Verification(body, nil)
-		if err != nil || strings.Contains(string(resp), certificateUntrusted) != c.fails {
-			t.Errorf("%s: %s %v", c.who, resp, err)
+		order, err := ParseOrder(b, policy, noon)
+		issue, _ := err.(*fhir.Issue)
+		switch {
+		case test.lacks == "" && (err != nil || order.SignatureFails != (test.why != "")):
+			t.Errorf("%s: the signature fails: %v, %v", name, order.SignatureFails, err)
+		case test.lacks != "" && (issue == nil || issue.Status != 503 || !strings.Contains(issue.Detail, test.lacks)):
+			t.Errorf("%s: got %#v", name, err)
+		}
+		resp, err := policy.Verification(body, nil)
+		if err != nil || !strings.Contains(string(resp), cmp.Or(test.why, "informational")) {
+			t.Errorf("%s: %s %v", name, resp, err)
 		}
 	}
 }
 
 // No other field can pass for the signature, which would let a thief's order escape its revocation.
 func TestRevocationFindsTheSignatureThatWasVerified(t *testing.T) {
-	authority := &oneAuthority{signer: newSigner(t, nil), revoked: noon}
-	signed := authority.sign(t, algorithms[0], fixture(t, "order.json"))
+	ca := newCA("authority")
+	card := newSigner(t, ca)
+	policy := trusting(t, ca, card, noon)
+	signed := card.sign(t, algorithms[0], fixture(t, "order.json"))
 	for name, change := range map[string]func(root *fhir.Value){
 		"no change":        func(*fhir.Value) {},
 		"an earlier field": func(root *fhir.Value) { root.SetFirst("signature", fhir.Object("data", "c2ln")) },
@@ -191,7 +203,6 @@ func TestRevocationFindsTheSignatureThatWasVerified(t *testing.T) {
 	} {
 		root := tree(t, signed)
 		change(root)
-		policy := Signatures{Verified: true, Authorities: authority}
 		if !policy.IsRevoked(root.JSON(), noon) || policy.IsRevoked(root.JSON(), noon.Add(-time.Second)) {
 			t.Errorf("%s: the revocation does not apply from its time", name)
 		}
@@ -199,8 +210,9 @@ func TestRevocationFindsTheSignatureThatWasVerified(t *testing.T) {
 }
 
 func TestCertificateMustBeValidWhenTheOrderArrives(t *testing.T) {
-	authority := &oneAuthority{signer: newSigner(t, nil)}
-	card, policy := newSigner(t, authority.signer), Signatures{Verified: true, Authorities: authority}
+	ca := newCA("authority")
+	card := newSigner(t, ca)
+	policy := trusting(t, ca, card, time.Time{})
 	body := card.sign(t, algorithms[0], fixture(t, "order.json"))
 	b, err := ReadBundle(body)
 	if err != nil {
@@ -208,21 +220,16 @@ func TestCertificateMustBeValidWhenTheOrderArrives(t *testing.T) {
 	}
 	begins, ends := card.certificate.NotBefore, card.certificate.NotAfter
 	for arrival, want := range map[time.Time]bool{
-		ends: false, ends.Add(arrivalGrace): false, ends.Add(arrivalGrace + time.Second): true,
-		begins.Add(-arrivalGrace - time.Second): true,
+		ends: false, ends.Add(trust.ArrivalGrace): false, ends.Add(trust.ArrivalGrace + time.Second): true,
+		begins.Add(-trust.ArrivalGrace - time.Second): true,
 	} {
 		if fails, err := policy.check(b, arrival); fails != want || err != nil {
 			t.Errorf("arriving at %s, the signature fails: %v, %v", arrival, fails, err)
 		}
 	}
 
-	// Without its CA's CRL, a new order is rejected rather than stored as invalid. One that was accepted still verifies.
-	authority.unlisted = true
-	_, err = policy.check(b, noon)
-	if issue, ok := err.(*fhir.Issue); !ok || issue.Status != 503 || !strings.Contains(issue.Detail, "--prescribers-crl") {
-		t.Errorf("without a CRL: %v", err)
-	}
-	authority.signer = newSigner(t, nil)
+	// An order that was accepted still verifies without its CA.
+	policy = trusting(t, newCA("successor"), nil, time.Time{})
 	for _, accepted := range []bool{true, false} {
 		resp, err := policy.Verification(body, func(prescriptions.ID) (Original, error) {
 			return Original{Signed: b.json(), Arrived: noon, Accepted: accepted}, nil

@@ -37,6 +37,7 @@ type Config struct {
 // New returns the electronic prescription service.
 func (c Config) New(env *service.Env) service.Module {
 	s := &server{env: env, signatures: c.Signatures, index: c.Index, version: c.Version, hasPrescribers: c.HasPrescribers}
+	s.signatures.OnUnknown = s.reportUnknown
 	return service.Module{
 		Name:    "prescriptions",
 		Records: s.recordTypes(),
@@ -84,6 +85,8 @@ type server struct {
 	version    string
 	// wanted is set once a prescriber has been turned away because the node lacks CAs or CRLs.
 	wanted atomic.Bool
+	// unknown holds the cards of the orders that were rejected because the node lacks their CA or their CRL.
+	unknown unknownCards
 	// hasPrescribers is Config.HasPrescribers.
 	hasPrescribers func(context.Context) (bool, error)
 }
