@@ -93,7 +93,8 @@ settle() {
 create_cluster() {
   local node began restore_seconds copy_seconds state_bytes
   rm -f "${prefix}set-up.json"
-  "$program" certs dev --out "${prefix}certs" --nodes "$(IFS=,; echo "${nodes[*]}")" --host "$(addresses)"
+  "$program" certs dev --prescribers --out "${prefix}certs" --nodes "$(IFS=,; echo "${nodes[*]}")" \
+    --host "$(addresses)"
   "$program" generate --patients "$people" --national-density --benchmark --years "$years" |
     "$program" import - --to archive
   began=$EPOCHREALTIME

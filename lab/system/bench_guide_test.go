@@ -47,7 +47,7 @@ func TestBenchmarkingGuide(t *testing.T) {
 
 	// With a prescriber whom the node does not trust, the profile is still good for reads.
 	first, target := benchNode{dir: dir}, " --profile DIR/profile.json --certs DIR/certs --http "+n.http
-	runIn(t, dir, "bash", "-c", "umask 077; "+binary+" certs dev --out other --nodes n1; cat other/prescriber.* >signer.pem")
+	runIn(t, dir, "bash", "-c", "umask 077; "+binary+" certs dev --prescribers --out other --nodes n1; cat other/prescriber.* >signer.pem")
 	first.command(t, 0, "repeat the command with --prescriber", "bench prepare --people 16 --prescriber DIR/signer.pem --admin "+n.admin+target)
 	first.command(t, 0, " 0 failed", "bench run --workload reads --clients 1 --warm-up 0s --turns 1 --measure 1ns"+target)
 

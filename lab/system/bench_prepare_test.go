@@ -25,7 +25,7 @@ type benchNode struct {
 
 func startBenchNode(t *testing.T, access string) *benchNode {
 	n := &benchNode{secureNode: newSecureNode(t, "n1"), dir: t.TempDir()}
-	n.command(t, 0, "", "certs dev --nodes n1 --out DIR/certs")
+	n.command(t, 0, "", "certs dev --prescribers --nodes n1 --out DIR/certs")
 	serveProcess(t, builtBinary(t), n.secureNode, "--certs", filepath.Join(n.dir, "certs"), "--access", access)
 	n.awaitReady(t)
 	target := " --profile DIR/profile.json --certs DIR/certs --http " + n.http

@@ -13,7 +13,7 @@ func TestServiceBenchmarksRun(t *testing.T) {
 		"--patients", "40", "--load", "--clients", "1", "--warm-up", "0", "--seconds", "1")
 
 	certs := filepath.Join(t.TempDir(), "certs")
-	runInProcess(t, "certs", "dev", "--out", certs, "--nodes", "n1")
+	runInProcess(t, "certs", "dev", "--prescribers", "--out", certs, "--nodes", "n1")
 	node := startProcess(t, builtBinary(t), "serve", "--node-id", "n1", "--dc", "leeds", "--access", "gateway",
 		"--shards", "2", "--data", filepath.Join(t.TempDir(), "data"), "--bootstrap-expect", "1",
 		"--peer", "127.0.0.1:0", "--gossip", "127.0.0.1:0",

@@ -94,7 +94,7 @@ func startUpgradeTrial(t *testing.T, program string) *upgradeTrial {
 	u.settings = filepath.Join(filepath.Dir(program), "docs", "deploy", "node.yaml")
 	runIn(t, u.dir, program, "certs", "dev", "--out", "certs", "--nodes", "n1,n2,n3")
 	// This stands for the national authority.
-	runIn(t, u.dir, builtBinary(t), "certs", "dev", "--out", "national", "--nodes", "unused")
+	runIn(t, u.dir, builtBinary(t), "certs", "dev", "--prescribers", "--out", "national", "--nodes", "unused")
 	card := resultOf(prescribing.ReadCard(filepath.Join(u.dir, "national"))).must(t)
 	u.signer = resultOf(prescribing.ParseSigner(card)).must(t)
 	var endpoints []string

@@ -37,8 +37,8 @@ func (p *benchProgram) benchPrescriptionsCommand() *cobra.Command {
 		Long: `Benchmark prescription orders, releases by ID, nominated releases and the tracker.
 
 The node must run 'vertebra serve --access gateway', and trust the prescriber. Run 'vertebra
-certs dev', give the node its --prescribers-ca and --prescribers-crl, and name the directory in
---prescriber-certs.
+certs dev --prescribers', give the node its --prescribers-ca and --prescribers-crl, and name the
+directory in --prescriber-certs.
 
 With --load, the command first orders --held synthetic prescriptions over HTTP; otherwise they
 must already exist. Each client sends its next request as soon as it receives a response. A

@@ -1,6 +1,7 @@
 package certscmd
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -27,7 +28,7 @@ func Command(p *cli.Program) *cobra.Command {
 
 func certsDevCommand(p *cli.Program) *cobra.Command {
 	var dir string
-	o := certs.Options{Prescribers: true}
+	var o certs.Options
 	var days int
 	cmd := cli.Command("dev --out DIR --nodes n1,n2,n3", "Generate a --certs directory with self-signed CAs, for trials", cobra.NoArgs, func(context.Context, []string) error {
 		var f cli.SettingErrors
@@ -59,7 +60,8 @@ func certsDevCommand(p *cli.Program) *cobra.Command {
 		if err != nil {
 			return fmt.Errorf("certificates: %w", err)
 		}
-		fmt.Fprintf(p.Stdout, "vertebra: certificates of %s in %s, valid for %d days\n", strings.Join(o.Nodes, ", "), dir, days)
+		holders := cmp.Or(strings.Join(o.Nodes, ", "), "a prescriber")
+		fmt.Fprintf(p.Stdout, "vertebra: certificates of %s in %s, valid for %d days\n", holders, dir, days)
 		return nil
 	})
 	cmd.Long = `Generate a --certs directory with self-signed CAs, for trials.
@@ -68,14 +70,15 @@ Each node needs nodes-ca.pem, gossip.keys, NODE.pem and NODE.key. To serve clien
 also needs NODE-server.pem, NODE-server.key and clients-ca.pem. Clients use gateway.pem and
 gateway.key.
 
-To accept prescriptions, a node needs prescribers-ca.pem and prescribers-crl.pem. Clients sign
-them with prescriber.pem and prescriber.key.
+--prescribers adds prescribers-ca.pem and prescribers-crl.pem, with which a node accepts the
+prescriptions that clients sign with prescriber.pem and prescriber.key. Pharmacies are then told
+that those prescriptions are genuine, so never give these files to a cluster with real patients.
 
 --operators adds operators-ca.pem, which enables TLS on a node's admin port, and operator.pem
 and operator.key for the admin commands.
 
 To add nodes, run the command again with the same --out and --host. It issues certificates for
-the nodes that have none, and changes no existing file.
+the nodes that have none, and changes no existing file. --prescribers can be added in the same way.
 
 Do not copy the CAs' private keys to nodes. In production, use your own CA.`
 	flags := cmd.Flags()
@@ -83,6 +86,7 @@ Do not copy the CAs' private keys to nodes. In production, use your own CA.`
 	flags.StringSliceVar(&o.Nodes, "nodes", nil, "node names, as in --node-id")
 	flags.StringSliceVar(&o.Hosts, "host", nil, "host name or IP address for the server certificates, besides localhost; repeatable")
 	flags.BoolVar(&o.Operators, "operators", false, "also generate an operator CA and one operator certificate")
+	flags.BoolVar(&o.Prescribers, "prescribers", false, "also generate a prescribers' CA, its CRL and one card, for a trial")
 	flags.IntVar(&days, "days", 365, "days for which the certificates are valid")
 	return cmd
 }
