@@ -28,7 +28,7 @@ grpc: 0.0.0.0:9090
 peer: 0.0.0.0:7080
 gossip: 0.0.0.0:7946
 # Without operators-ca.pem in certs this port must be on loopback, and serves only root, the
-# node's user and the members of its group.
+# node's user and the members of the group that is named after it.
 admin: 127.0.0.1:7070
 
 # The initial number of shards: about two for each node and pair of cores.

@@ -32,7 +32,7 @@ func withLocalPeer(ctx context.Context, conn net.Conn) context.Context {
 	return context.WithValue(ctx, localPeerKey{}, &localPeer{conn: conn})
 }
 
-// onlyLocalOperators serves only root, the node's own user and the members of the node's group. Metrics and health
+// onlyLocalOperators serves only root, the node's own user and the members of the node's own group. Metrics and health
 // checks hold no patient data, and stay open to the other users.
 func onlyLocalOperators(next http.Handler, log *slog.Logger) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -52,8 +52,8 @@ func onlyLocalOperators(next http.Handler, log *slog.Logger) http.Handler {
 			return
 		}
 		w.Header().Set("Connection", "close") // the next attempt gets a new verdict
-		text := fmt.Sprintf("%v: use root, the node's user or a member of its group %s, "+
-			"or install operators-ca.pem and present an operator's certificate", peer.verdict, groupName(os.Getegid()))
+		text := fmt.Sprintf("%v: use %s, or install operators-ca.pem and present an operator's certificate",
+			peer.verdict, systemAccounts().operatorsOf(os.Geteuid(), os.Getegid()))
 		writeCallError(w, &adminapi.CallError{Status: http.StatusForbidden, Code: adminapi.CodeForbidden, Text: text})
 	})
 }
@@ -68,30 +68,73 @@ func checkLocalOperator(conn net.Conn) error {
 	if err != nil {
 		return fmt.Errorf("cannot identify the local user: %w", err)
 	}
-	if !isOperator(uid, os.Geteuid(), os.Getegid()) {
+	accounts := systemAccounts()
+	if !accounts.isOperator(uid, accounts.operatorsOf(os.Geteuid(), os.Getegid())) {
 		return fmt.Errorf("the user with ID %d is not an operator", uid)
 	}
 	return nil
 }
 
-// isOperator reports whether a user may operate a node that runs with the given user and group.
-func isOperator(uid, nodeUser, nodeGroup int) bool {
-	if uid == 0 || uid == nodeUser {
+// accounts looks up the machine's users and groups. Tests replace its functions.
+type accounts struct {
+	user     func(uid string) (*user.User, error)
+	group    func(gid string) (*user.Group, error)
+	groupsOf func(*user.User) (gids []string, err error)
+}
+
+func systemAccounts() accounts {
+	return accounts{user: user.LookupId, group: user.LookupGroupId, groupsOf: (*user.User).GroupIds}
+}
+
+// localOperators says which users besides root may operate a node.
+type localOperators struct {
+	uid int
+	// group is nil unless the node has a group of its own.
+	group *user.Group
+}
+
+// String describes the operators for a user who is not one.
+func (o localOperators) String() string {
+	if o.group == nil {
+		return "root or the node's user (the node's group does not count, because it is not named after that user)"
+	}
+	return "root, the node's user or a member of its group " + o.group.Name
+}
+
+// operatorsOf returns the operators of a node that runs with the given user and group. The group counts only if it has
+// the user's name. Any other, such as nogroup or users, has members whom no administrator has chosen for this node.
+func (a accounts) operatorsOf(uid, gid int) localOperators {
+	account, err := a.user(strconv.Itoa(uid))
+	if err != nil {
+		return localOperators{uid: uid}
+	}
+	group, err := a.group(strconv.Itoa(gid))
+	if err != nil {
+		return localOperators{uid: uid}
+	}
+	if group.Name != account.Username {
+		return localOperators{uid: uid}
+	}
+	return localOperators{uid: uid, group: group}
+}
+
+// isOperator reports whether a user is root or one of the operators.
+func (a accounts) isOperator(uid int, operators localOperators) bool {
+	if uid == 0 || uid == operators.uid {
 		return true
 	}
-	account, err := user.LookupId(strconv.Itoa(uid))
+	if operators.group == nil {
+		return false
+	}
+	account, err := a.user(strconv.Itoa(uid))
 	if err != nil {
 		return false // a user without an account has no groups
 	}
-	groups, err := account.GroupIds()
-	return err == nil && slices.Contains(groups, strconv.Itoa(nodeGroup))
-}
-
-// groupName returns the name of a group, or its number if it has none.
-func groupName(gid int) string {
-	group, err := user.LookupGroupId(strconv.Itoa(gid))
-	if err != nil {
-		return strconv.Itoa(gid)
+	// Some systems give unrelated accounts the primary group of root or of nobody, whose names match their users'.
+	isShared := operators.uid == 0 || operators.group.Name == "nobody"
+	if isShared && account.Gid == operators.group.Gid {
+		return false
 	}
-	return group.Name
+	groups, err := a.groupsOf(account)
+	return err == nil && slices.Contains(groups, operators.group.Gid)
 }

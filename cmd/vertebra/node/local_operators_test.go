@@ -7,32 +7,62 @@ import (
 	"net/http/httptest"
 	"os"
 	"os/user"
-	"strconv"
 	"strings"
 	"testing"
 )
 
 func TestWhichLocalUsersAreOperators(t *testing.T) {
-	account, err := user.Lookup("nobody")
-	if err != nil {
-		t.Skip(err)
-	}
-	nobody, _ := strconv.Atoi(account.Uid)
-	group, _ := strconv.Atoi(account.Gid)
-	const node, unknown = 54321, 54322
-	for name, test := range map[string]struct {
-		uid, nodeGroup int
-		want           bool
+	const root, node, oncall, clerk, halt, nobody, guest, deputy, unknown = 0, 1, 2, 3, 4, 5, 6, 7, 8
+	const rootGroup, ownGroup, users, nobodyGroup = 0, 1, 100, 5
+	// The first of a user's groups is the primary one.
+	passwd := map[string]struct {
+		name   string
+		groups []string
 	}{
-		"root":                      {0, node, true},
-		"the node's user":           {node, node, true},
-		"a member of its group":     {nobody, group, true},
-		"another user":              {nobody, node, false},
-		"a user without an account": {unknown, unknown, false},
+		"0": {"root", []string{"0"}}, "1": {"records", []string{"1"}}, "2": {"oncall", []string{"100", "1", "0"}},
+		"3": {"clerk", []string{"3", "100"}}, "4": {"halt", []string{"0"}}, "5": {"nobody", []string{"5"}},
+		"6": {"guest", []string{"5"}}, "7": {"deputy", []string{"1"}},
+	}
+	groups := map[string]string{"0": "root", "1": "records", "5": "nobody", "100": "users"}
+	machine := accounts{
+		user: func(uid string) (*user.User, error) {
+			if line, found := passwd[uid]; found {
+				return &user.User{Uid: uid, Gid: line.groups[0], Username: line.name}, nil
+			}
+			return nil, user.UnknownUserError(uid)
+		},
+		group: func(gid string) (*user.Group, error) {
+			if name, found := groups[gid]; found {
+				return &user.Group{Gid: gid, Name: name}, nil
+			}
+			return nil, user.UnknownGroupIdError(gid)
+		},
+		groupsOf: func(u *user.User) ([]string, error) { return passwd[u.Uid].groups, nil },
+	}
+	for name, test := range map[string]struct {
+		uid, nodeUser, nodeGroup int
+		want                     bool
+	}{
+		"root":                                   {root, node, users, true},
+		"the node's user":                        {node, node, users, true},
+		"the node's user, without an account":    {unknown, unknown, unknown, true},
+		"added to the node's own group":          {oncall, node, ownGroup, true},
+		"created with the node's own group":      {deputy, node, ownGroup, true},
+		"added to root's group":                  {oncall, root, rootGroup, true},
+		"another user":                           {clerk, node, ownGroup, false},
+		"a user without an account":              {unknown, node, ownGroup, false},
+		"a shared primary group":                 {nobody, node, nobodyGroup, false},
+		"a shared further group":                 {clerk, node, users, false},
+		"the group of a node without an account": {oncall, unknown, ownGroup, false},
+		"a system account with root's group":     {halt, root, rootGroup, false},
+		"a system account with nobody's group":   {guest, nobody, nobodyGroup, false},
 	} {
-		if got := isOperator(test.uid, node, test.nodeGroup); got != test.want {
+		if got := machine.isOperator(test.uid, machine.operatorsOf(test.nodeUser, test.nodeGroup)); got != test.want {
 			t.Errorf("%s: got %v", name, got)
 		}
+	}
+	if text := machine.operatorsOf(node, users).String(); !strings.Contains(text, "group does not count") {
+		t.Errorf("the rejection says %q", text)
 	}
 }
 
