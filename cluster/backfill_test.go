@@ -11,6 +11,7 @@ import (
 	"vertebra/cluster"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/jobs"
+	"vertebra/cluster/requests"
 	"vertebra/cluster/shard"
 	"vertebra/cluster/versions"
 	"vertebra/storage/record"
@@ -63,7 +64,7 @@ func untilBackfilled(t *testing.T, n *cluster.Node) {
 	t.Helper()
 	Until(t, "all shards are backfilled", func() bool {
 		return !slices.ContainsFunc(n.Table().Shards()[1:], func(s *shard.Shard) bool {
-			v, err := s.Local().View(t.Context())
+			v, err := requests.LocalView(t.Context(), s.Local())
 			if err != nil {
 				return true
 			}

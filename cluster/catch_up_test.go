@@ -15,6 +15,7 @@ import (
 	"vertebra/cluster"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/placement"
+	"vertebra/cluster/rpc"
 	"vertebra/cluster/shard"
 	"vertebra/consensus"
 	"vertebra/storage"
@@ -142,7 +143,7 @@ func TestAReplicaThatComesBackIsEmpty(t *testing.T) {
 			t.Fatal("no state is sent")
 		}
 		leader, _ := leading(t, nodes)
-		raw, err := leader.Control().HandleRPC(t.Context(), shard.CallGroups, nil)
+		raw, err := leader.Control().HandleRPC(t.Context(), rpc.CallGroups, nil)
 		var text struct{ Leads []placement.Group }
 		if err = errors.Join(err, json.Unmarshal(raw, &text)); err != nil || len(text.Leads) == 0 {
 			t.Fatalf("%s, %v", raw, err)

@@ -11,6 +11,7 @@ import (
 	"vertebra/cluster"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/control"
+	"vertebra/cluster/rpc"
 	"vertebra/cluster/shard"
 	"vertebra/cluster/versions"
 	"vertebra/storage"
@@ -124,7 +125,7 @@ func checkRejected(t *testing.T, rejected *cluster.Node, others []*cluster.Node,
 	Pause(t, 5*time.Second)
 	for _, other := range others {
 		for from, to := range map[*cluster.Node]*cluster.Node{rejected: other, other: rejected} {
-			_, err := from.Host().Peers.Call(t.Context(), to.Host().Server, shard.CallClock, nil)
+			_, err := from.Host().Peers.Call(t.Context(), to.Host().Server, rpc.CallClock, nil)
 			if err == nil {
 				t.Errorf("%s can call %s", from.Identity().Node, to.Identity().Node)
 			}

@@ -8,7 +8,7 @@ import (
 	"vertebra/cluster"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/jobs"
-	"vertebra/cluster/shard"
+	"vertebra/cluster/requests"
 	"vertebra/storage"
 	"vertebra/storage/record"
 )
@@ -112,7 +112,7 @@ func TestCollectionOfABacklogKeepsSmallSteps(t *testing.T) {
 }
 
 // droppedView is a view whose replica has since been removed.
-type droppedView struct{ shard.StateReader }
+type droppedView struct{ requests.StateReader }
 
 func (droppedView) Get(record.Key) (record.Record, bool, error) {
 	return record.Record{}, false, storage.ErrDropped
@@ -129,15 +129,15 @@ func TestReadOfRemovedReplicaIsRetried(t *testing.T) {
 			t.Errorf("a read: %v, want %v", err, cluster.ErrUnavailable)
 		}
 		for _, heard := range []bool{true, false} {
-			d := shard.Txn{Shard: n.Table().ShardOf("s"), Subject: "s", Rule: func(v record.Reader) (record.Mutation, error) {
+			d := requests.Txn{Shard: n.Table().ShardOf("s"), Subject: "s", Rule: func(v record.Reader) (record.Mutation, error) {
 				_, _, err := v.Get(record.Key{})
 				if !heard {
 					err = nil
 				}
 				return record.Mutation{}, err
 			}}
-			if _, _, err := d.Evaluate(&cluster.View{Reading: droppedView{}}); !errors.Is(err, shard.ErrRetryTxn) {
-				t.Errorf("a decision whose rule returns the error: %v: %v, want %v", heard, err, shard.ErrRetryTxn)
+			if _, _, err := d.Evaluate(&cluster.View{Reading: droppedView{}}); !errors.Is(err, requests.ErrRetryTxn) {
+				t.Errorf("a decision whose rule returns the error: %v: %v, want %v", heard, err, requests.ErrRetryTxn)
 			}
 		}
 	})

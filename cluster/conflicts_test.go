@@ -9,8 +9,9 @@ import (
 	"time"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
-	"vertebra/cluster/shard"
+	"vertebra/cluster/requests"
 	"vertebra/index"
 	"vertebra/storage/record"
 	"vertebra/storage/record/prefetch"
@@ -54,7 +55,7 @@ func (f *farReader) leaderOf(id cluster.ShardID) *cluster.Node {
 }
 
 // write returns once the leader has acknowledged a write, which dc3 then has in its log but may not show.
-func (f *farReader) write(subject record.Subject, rule shard.TxnFunc) {
+func (f *farReader) write(subject record.Subject, rule base.TxnFunc) {
 	f.t.Helper()
 	id := f.reader.Table().ShardOf(subject).ID
 	at := Update(f.t, f.leaderOf(id), subject, record.RequestID{}, rule).Position.Of(id).Index
@@ -93,7 +94,7 @@ func (f *farReader) expectBody(v *cluster.View, subject record.Subject, want str
 	}
 }
 
-func (f *farReader) search(field index.Field, value string, want ...string) shard.SearchResult {
+func (f *farReader) search(field index.Field, value string, want ...string) requests.SearchResult {
 	f.t.Helper()
 	q, _ := ParseQuery(fmt.Appendf(nil, "5 %d %s", field, value))
 	found, err := f.reader.Search(f.t.Context(), q, cluster.Freshness{})
@@ -165,7 +166,7 @@ func TestAReadWaitsOnlyForItsSubject(t *testing.T) {
 }
 
 // putMerged writes a patient whose hits refer to a survivor.
-func putMerged(subject record.Subject, name string, survivor record.Subject) shard.TxnFunc {
+func putMerged(subject record.Subject, name string, survivor record.Subject) base.TxnFunc {
 	return func(v record.Reader) (record.Mutation, error) {
 		m, err := Put(subject, name, "hull")(v)
 		if err == nil {
@@ -185,7 +186,7 @@ func TestASearchWaitsOnlyForAConflict(t *testing.T) {
 		f.waits("a search of the index for a new match", true, func() { f.search(FieldTown, town+"x", string(bob)) })
 
 		f.write(bob, Put(bob, "robert", "york"))
-		var found shard.SearchResult
+		var found requests.SearchResult
 		f.waits("a search beside another write", false, func() { found = f.search(FieldName, name, string(ann)) })
 		f.expectBody(f.viewAt(found, bob), bob, "robert|york")
 
@@ -204,7 +205,7 @@ func TestASearchWaitsOnlyForAConflict(t *testing.T) {
 	})
 }
 
-func (f *farReader) viewAt(found shard.SearchResult, subject record.Subject) *cluster.View {
+func (f *farReader) viewAt(found requests.SearchResult, subject record.Subject) *cluster.View {
 	f.t.Helper()
 	v, err := f.reader.ViewAtSearch(f.t.Context(), found, subject)
 	if err != nil {

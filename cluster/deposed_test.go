@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/jobs"
 	"vertebra/cluster/shard"
@@ -62,7 +63,7 @@ func TestDeposedLeaderKeepsDeliveryOrder(t *testing.T) {
 		Until(t, "a round is left to wait", func() bool { // on a busy machine leaders change
 			_, _, err := run.Round(t.Context())
 			run.CursorLoaded = err == nil
-			return run.CursorLoaded || errors.Is(err, shard.ErrNotLeader)
+			return run.CursorLoaded || errors.Is(err, base.ErrNotLeader)
 		})
 		p.SetClosed("x", false)
 		_, _, err := run.Round(t.Context())

@@ -13,7 +13,7 @@ import (
 	"vertebra/cluster/control"
 	"vertebra/cluster/datadir"
 	"vertebra/cluster/placement"
-	"vertebra/cluster/shard"
+	"vertebra/cluster/rpc"
 	"vertebra/cluster/versions"
 	"vertebra/storage"
 )
@@ -76,7 +76,7 @@ func TestRemovalIsDiscoveredThroughGossip(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if resp, err := nodes[0].Control().HandleRPC(t.Context(), shard.CallJoin, question); err != nil || strings.Contains(string(resp), "refused") {
+		if resp, err := nodes[0].Control().HandleRPC(t.Context(), rpc.CallJoin, question); err != nil || strings.Contains(string(resp), "refused") {
 			t.Fatalf("%s, %v", resp, err)
 		}
 		if err := nodes[0].RemoveNode(t.Context(), "n3", true); err != nil {

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"vertebra/cluster/admission"
+	"vertebra/cluster/base"
+	"vertebra/cluster/rpc"
 	"vertebra/cluster/shard"
 	"vertebra/cluster/shard/readtrace"
 	"vertebra/consensus/transport"
@@ -35,8 +37,8 @@ func newForwardedQueue(host *shard.Host, c *Config) *admission.Queue {
 
 // isForwardedWrite reports whether handleForwarded serves a kind of call.
 func isForwardedWrite(kind byte) bool {
-	kind &^= shard.Timed
-	return kind == shard.CallPropose || kind == shard.CallProposeAll
+	kind &^= rpc.Timed
+	return kind == rpc.CallPropose || kind == rpc.CallProposeAll
 }
 
 // handleForwarded handles CallPropose and CallProposeAll. The control group's writes never wait in the queue, so
@@ -49,7 +51,7 @@ func (p *peerServer) handleForwarded(
 		place, err := p.forwarded.Enter(ctx, from.Node)
 		readtrace.From(ctx).Since(readtrace.Admission, arrived)
 		if err != nil {
-			return shard.EncodeResponse(nil, shard.Retry(ErrOverloaded, time.Second))
+			return rpc.EncodeResponse(nil, base.Retry(ErrOverloaded, time.Second))
 		}
 		defer place.Leave()
 		admission.Yield(place.Context(ctx)) // the sender has done nearly all the work

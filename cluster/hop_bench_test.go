@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
-	"vertebra/cluster/shard"
 	"vertebra/storage/record"
 )
 
@@ -29,11 +29,11 @@ func BenchmarkDecide(b *testing.B) {
 	n := StartNode(b, NodeConfig(b.TempDir()))
 	defer CloseNode(b, n)
 	nothing := func(record.Reader) (record.Mutation, error) { return record.Mutation{}, nil }
-	b.Run("nothing", func(b *testing.B) { decides(b, n, func() shard.TxnFunc { return nothing }) })
-	b.Run("write", func(b *testing.B) { decides(b, n, func() shard.TxnFunc { return Put("s", "ann", "leeds") }) })
+	b.Run("nothing", func(b *testing.B) { decides(b, n, func() base.TxnFunc { return nothing }) })
+	b.Run("write", func(b *testing.B) { decides(b, n, func() base.TxnFunc { return Put("s", "ann", "leeds") }) })
 }
 
-func decides(b *testing.B, n *cluster.Node, rule func() shard.TxnFunc) {
+func decides(b *testing.B, n *cluster.Node, rule func() base.TxnFunc) {
 	b.ReportAllocs()
 	for b.Loop() {
 		if _, err := n.Update(b.Context(), "s", record.RequestID{}, rule()); err != nil {

@@ -15,6 +15,7 @@ import (
 
 	"vertebra/cluster"
 	. "vertebra/cluster/clustertest"
+	"vertebra/cluster/requests"
 	"vertebra/cluster/shard"
 	"vertebra/storage/record"
 	"vertebra/storage/record/prefetch"
@@ -143,7 +144,7 @@ func (h *nameHistory) read(n *cluster.Node, req nameRequest) (name string, err e
 	if req.search == "" {
 		view, err = n.View(ctx, "s", cluster.Freshness{})
 	} else {
-		var found shard.SearchResult
+		var found requests.SearchResult
 		found, err = n.Search(ctx, nameQuery(h.t, req.search), cluster.Freshness{})
 		if err != nil || len(found.Matches) == 0 {
 			return "", err

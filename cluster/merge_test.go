@@ -16,6 +16,7 @@ import (
 	"vertebra/cluster"
 	"vertebra/cluster/backup"
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/datadir"
 	"vertebra/cluster/jobs"
@@ -88,7 +89,7 @@ func TestMergeOfALoneNode(t *testing.T) {
 	NewMail().Configure(&config)
 	n := StartNode(t, config)
 	t.Cleanup(func() { CloseNode(t, n) })
-	remembered := func(subject record.Subject) shard.TxnFunc {
+	remembered := func(subject record.Subject) base.TxnFunc {
 		return func(record.Reader) (record.Mutation, error) {
 			return record.Mutation{Request: record.RequestID{7}, Appends: []record.Append{{Key: record.Key{Subject: subject, Table: Pictures}}}}, nil
 		}
@@ -317,11 +318,12 @@ func TestMergeOutlivesItsLeader(t *testing.T) {
 		planned, release := holdAtFreeze(t, p, nodes...)
 		for _, n := range nodes {
 			ends := replicaOf(n, planned.Shard)
-			v, err := ends.Shard.View(t.Context(), ends.Shard.Claim().InternalSubject("any"), cluster.Freshness{}, nil)
+			subject := ends.Shard.Claim().InternalSubject("any")
+			v, err := n.Router().ViewIn(t.Context(), ends.Shard, subject, cluster.Freshness{})
 			if err == nil {
 				v.Close()
 			}
-			if !errors.Is(err, shard.ErrMoved) {
+			if !errors.Is(err, base.ErrMoved) {
 				t.Errorf("a read of the frozen shard at %s: %v", n.Identity().Node, err)
 			}
 		}

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"vertebra/cluster/shard"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
@@ -29,5 +29,5 @@ func (n *Node) Moment(ctx context.Context) (m record.Moment, err error) {
 		m.Time = cut.Time.UTC()
 		return m, nil
 	}
-	return m, errors.Join(shard.Retry(ErrUnavailable, time.Second), err)
+	return m, errors.Join(base.Retry(ErrUnavailable, time.Second), err)
 }

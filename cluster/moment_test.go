@@ -96,7 +96,7 @@ func TestKeptMoments(t *testing.T) {
 		Update(t, n, "s1", record.RequestID{}, Put("s1", "ann", "hull"))
 		r := n.Table().ShardOf("s1").Local()
 		low, high := r.State.Slots()
-		kept, err := n.Table().OldestRetainedIndex(t.Context(), low, high)
+		kept, err := n.Router().OldestRetainedIndex(t.Context(), low, high)
 		if err != nil || kept != m.SpanOf(low).Index {
 			t.Fatalf("kept from %d, %v; want %d", kept, err, m.SpanOf(low).Index)
 		}

@@ -3,9 +3,11 @@ package cluster
 import (
 	"time"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/control"
 	"vertebra/cluster/datadir"
 	"vertebra/cluster/jobs"
+	"vertebra/cluster/requests"
 	"vertebra/cluster/shard"
 	"vertebra/cluster/shard/candidates"
 	"vertebra/cluster/shard/lease"
@@ -13,30 +15,30 @@ import (
 	"vertebra/storage/sealed"
 )
 
-// Types of package shard that services use.
+// Types of packages base, requests and shard that services use.
 type (
 	// BatchTxn is one transaction in a batch; see [Node.UpdateAll].
-	BatchTxn = shard.BatchTxn
+	BatchTxn = base.BatchTxn
 	// BatchResult is the result of a [BatchTxn].
-	BatchResult = shard.BatchResult
+	BatchResult = base.BatchResult
 	// TxnResult is the result of a transaction.
-	TxnResult = shard.TxnResult
+	TxnResult = base.TxnResult
 	// Freshness is a read's consistency requirement.
-	Freshness = shard.Freshness
+	Freshness = base.Freshness
 	// LogPosition is a position in one shard's log.
-	LogPosition = shard.LogPosition
+	LogPosition = base.LogPosition
 	// Machine describes how a node can notice that its machine was paused.
 	Machine = shard.Machine
 	// Position is the token that a client passes back to read its own writes.
-	Position = shard.Position
+	Position = base.Position
 	// RetryError is an error with a suggested retry delay.
-	RetryError = shard.RetryError
+	RetryError = base.RetryError
 	// RecallIndexing describes how records are indexed for recalls.
 	RecallIndexing = candidates.RecallIndexing
 	// ShardID numbers a shard; 0 is the control group.
-	ShardID = shard.ShardID
+	ShardID = base.ShardID
 	// View is a consistent snapshot of one shard.
-	View = shard.View
+	View = requests.View
 )
 
 // Types of package jobs that services use.
@@ -133,17 +135,17 @@ var (
 )
 
 // AgeUnknown is the age of a view whose staleness has no known bound.
-const AgeUnknown = shard.AgeUnknown
+const AgeUnknown = base.AgeUnknown
 
 // The levels of Freshness.
 const (
-	Linearizable = shard.Linearizable
-	Bounded      = shard.Bounded
-	Positioned   = shard.Positioned
+	Linearizable = base.Linearizable
+	Bounded      = base.Bounded
+	Positioned   = base.Positioned
 )
 
-// Recent is [shard.Recent].
-func Recent(maxAge time.Duration) Freshness { return shard.Recent(maxAge) }
+// Recent is [base.Recent].
+func Recent(maxAge time.Duration) Freshness { return base.Recent(maxAge) }
 
 // LeaseDuration is the maximum duration of a read lease.
 const LeaseDuration = lease.VoterDuration
@@ -151,24 +153,24 @@ const LeaseDuration = lease.VoterDuration
 // SpanSnapshot is the name of the trace span for a snapshot transfer.
 const SpanSnapshot = shard.SpanSnapshot
 
-// Errors documented in package shard.
+// Errors documented in package base.
 var (
-	ErrBadPosition    = shard.ErrBadPosition
-	ErrClosed         = shard.ErrClosed
-	ErrContended      = shard.ErrContended
-	ErrNoSuchNode     = shard.ErrNoSuchNode
-	ErrOutcomeUnknown = shard.ErrOutcomeUnknown
-	ErrOverloaded     = shard.ErrOverloaded
-	ErrReadOnly       = shard.ErrReadOnly
-	ErrStale          = shard.ErrStale
-	ErrStep           = shard.ErrStep
-	ErrTooBroad       = shard.ErrTooBroad
-	ErrUnavailable    = shard.ErrUnavailable
-	ErrUnknownQuery   = shard.ErrUnknownQuery
+	ErrBadPosition    = base.ErrBadPosition
+	ErrClosed         = base.ErrClosed
+	ErrContended      = base.ErrContended
+	ErrNoSuchNode     = base.ErrNoSuchNode
+	ErrOutcomeUnknown = base.ErrOutcomeUnknown
+	ErrOverloaded     = base.ErrOverloaded
+	ErrReadOnly       = base.ErrReadOnly
+	ErrStale          = base.ErrStale
+	ErrStep           = base.ErrStep
+	ErrTooBroad       = base.ErrTooBroad
+	ErrUnavailable    = base.ErrUnavailable
+	ErrUnknownQuery   = base.ErrUnknownQuery
 )
 
 // ParsePosition parses a position token from a client.
-func ParsePosition(s string) (Position, error) { return shard.ParsePosition(s) }
+func ParsePosition(s string) (Position, error) { return base.ParsePosition(s) }
 
 // CompressionBackfill returns [jobs.CompressionBackfill].
 func CompressionBackfill() Backfill { return jobs.CompressionBackfill() }

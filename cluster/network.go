@@ -9,6 +9,7 @@ import (
 
 	"vertebra/cluster/background"
 	"vertebra/cluster/placement"
+	"vertebra/cluster/rpc"
 	"vertebra/cluster/shard"
 	"vertebra/cluster/transfer"
 	"vertebra/consensus"
@@ -35,7 +36,7 @@ func (p *peerServer) configureTransport(c *transport.Config) {
 	c.QueuesCalls = isForwardedWrite
 	cores := max(2, p.host.Workers.Scheduler.Cores())
 	c.Limits = transport.Limits{
-		CallBytes: shard.MaxCallBytes, Calls: callsPerCore * cores, QueueFrames: framesPerCore * cores,
+		CallBytes: rpc.MaxCallBytes, Calls: callsPerCore * cores, QueueFrames: framesPerCore * cores,
 	}
 	// Heartbeats of all groups are batched. Raft sends them every tenth to fifth of the election timeout, and the tick
 	// is slightly longer. With the default timeout, it coincides with the node's other periodic work.

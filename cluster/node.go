@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"vertebra/cluster/backup"
+	"vertebra/cluster/base"
 	"vertebra/cluster/control"
 	"vertebra/cluster/datadir"
 	"vertebra/cluster/expunge"
@@ -14,6 +15,7 @@ import (
 	"vertebra/cluster/jobs"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/recovery"
+	"vertebra/cluster/requests"
 	"vertebra/cluster/shard"
 	"vertebra/cluster/slowlog"
 	"vertebra/cluster/transfer"
@@ -35,6 +37,7 @@ type Node struct {
 	disk      *diskMonitor
 	host      *shard.Host
 	table     *shard.Table
+	router    *requests.Router
 	jobs      *jobs.Supervisor
 	control   *control.Control
 	dir       *datadir.Dir
@@ -63,7 +66,7 @@ func Start(starting context.Context, config Config) (_ *Node, err error) {
 		return nil, err
 	}
 	n := newNode(config)
-	expunger := expunge.New(n.table, config.NodeID, n.dir.HasCopies)
+	expunger := expunge.New(n.router, config.NodeID, n.dir.HasCopies)
 	n.host.Workers.Expunger = expunger
 	follow, formats := n.control.Directory.Watch(), n.control.Directory.Watch()
 	planned, placed := n.control.Directory.Watch(), n.control.Directory.Watch()
@@ -148,7 +151,7 @@ func (n *Node) Ready(ctx context.Context) error {
 			if s.IsRetired() { // start again: the surviving shard may have been checked before the merge
 				return n.Ready(ctx)
 			}
-			if errors.Is(err, shard.ErrNoReplica) && ctx.Err() == nil {
+			if errors.Is(err, base.ErrNoReplica) && ctx.Err() == nil {
 				continue // the replica is being replaced
 			}
 			if ctx.Err() != nil || !errors.Is(err, ErrUnavailable) {

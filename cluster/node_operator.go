@@ -6,8 +6,10 @@ import (
 	"errors"
 	"time"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/datadir"
 	"vertebra/cluster/placement"
+	"vertebra/cluster/rpc"
 	"vertebra/cluster/shard"
 	"vertebra/storage/record"
 )
@@ -141,8 +143,8 @@ func (n *Node) Settle(ctx context.Context) error {
 		if server == n.host.Server || !n.host.Peers.Alive(at.Server()) {
 			continue
 		}
-		if _, err := n.host.CallAt(ctx, server, shard.CallSettle, binary.AppendUvarint(nil, 0)); err != nil {
-			return errors.Join(shard.Retry(ErrUnavailable, time.Second), err)
+		if _, err := n.host.CallAt(ctx, server, rpc.CallSettle, binary.AppendUvarint(nil, 0)); err != nil {
+			return errors.Join(base.Retry(ErrUnavailable, time.Second), err)
 		}
 	}
 	return nil

@@ -18,6 +18,7 @@ import (
 	"vertebra/cluster/membership"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/recovery"
+	"vertebra/cluster/requests"
 	"vertebra/cluster/shard"
 	"vertebra/cluster/slowlog"
 	"vertebra/consensus/transport"
@@ -32,9 +33,10 @@ func newNode(config Config) *Node {
 	n.host = newHost(c, n.disk, func(r *shard.Replica, err error) { n.replicas.onGroupFailure(r, err) })
 	n.DeclineLeases(c.DeclineLeases)
 	n.table = shard.NewTable(n.host)
-	supervisor := jobs.New(n.table, n.host, c.jobs())
+	n.router = requests.NewRouter(n.table)
+	supervisor := jobs.New(n.router, n.host, c.jobs())
 	n.jobs = &supervisor
-	n.control = control.New(n.host, n.table, n.jobs, n.controlConfig())
+	n.control = control.New(n.host, n.router, n.jobs, n.controlConfig())
 	n.host.SetCluster(&n.control.Connections, &n.control.Directory)
 	n.dir = datadir.New(n.host, n.dirConfig())
 	n.replicas = newReplicaSet(n.table, n.dir, replicaSetConfig{
@@ -53,9 +55,10 @@ func newNode(config Config) *Node {
 		nodeID: c.NodeID, cores: c.Cores, coreWait: c.coreWait(), hasCutLink: n.control.Monitor.HasCutLink,
 		checkReady: n.CheckReady, roundTrip: n.control.Connections.RoundTrip,
 		shortestRoundTrip: n.control.Connections.ShortestRoundTrip, coresAreBusy: c.CoresAreBusy,
+		localViews: n.router.LocalViews,
 	})
 	n.slow = slowlog.New(c.NodeID, n.host.RemoteRoundTrip)
-	n.peers = newPeerServer(n.table, n.replicas, newForwardedQueue(n.host, c), peerHandlers{
+	n.peers = newPeerServer(n.router, n.replicas, newForwardedQueue(n.host, c), peerHandlers{
 		clock:       n.control.HandleClock,
 		control:     n.control.HandleRPC,
 		backup:      n.backups.Handle,
@@ -71,7 +74,8 @@ func newNode(config Config) *Node {
 		directory:   &n.control.Directory,
 		connections: &n.control.Connections,
 		encryption:  n.dir.Encryption,
-		collectors: slices.Concat(n.host.Counts.Collectors(), n.dir.Collectors(), control.Collectors(n.control),
+		collectors: slices.Concat(n.host.Counts.Collectors(), n.router.Collectors(), n.dir.Collectors(),
+			control.Collectors(n.control),
 			[]prometheus.Collector{n.jobs.Collector(), n.backups, n.watchdog.handOvers, newBackgroundMetrics(n.host)}),
 	})
 	return n
@@ -198,6 +202,9 @@ func (n *Node) Jobs() *jobs.Supervisor { return n.jobs }
 
 // Table returns the routing table, which leads to individual shards and their local replicas.
 func (n *Node) Table() *shard.Table { return n.table }
+
+// Router returns the router that serves the node's views, transactions and searches.
+func (n *Node) Router() *requests.Router { return n.router }
 
 // Host returns the resources that the node's shards share, such as its stores and its peer transport.
 func (n *Node) Host() *shard.Host { return n.host }

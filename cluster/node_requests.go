@@ -5,46 +5,47 @@ import (
 	"slices"
 	"time"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/placement"
-	"vertebra/cluster/shard"
+	"vertebra/cluster/requests"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
 
 // The methods in this file serve the requests of services.
 
-// View opens a view of the subject's shard that satisfies f; see [shard.Table.View].
+// View opens a view of the subject's shard that satisfies f; see [requests.Router.View].
 func (n *Node) View(ctx context.Context, subject record.Subject, f Freshness) (*View, error) {
-	return n.table.View(ctx, subject, f)
+	return n.router.View(ctx, subject, f)
 }
 
-// Update runs a transaction on a subject, and returns once its mutation is visible; see [shard.Table.Update].
+// Update runs a transaction on a subject, and returns once its mutation is visible; see [requests.Router.Update].
 func (n *Node) Update(
-	ctx context.Context, subject record.Subject, request record.RequestID, rule shard.TxnFunc,
+	ctx context.Context, subject record.Subject, request record.RequestID, rule base.TxnFunc,
 ) (TxnResult, error) {
-	return n.table.Update(ctx, subject, request, rule)
+	return n.router.Update(ctx, subject, request, rule)
 }
 
-// UpdateAll runs a batch of independent transactions; see [shard.Table.UpdateAll].
+// UpdateAll runs a batch of independent transactions; see [requests.Router.UpdateAll].
 func (n *Node) UpdateAll(ctx context.Context, txns []BatchTxn) []BatchResult {
-	return n.table.UpdateAll(ctx, txns)
+	return n.router.UpdateAll(ctx, txns)
 }
 
-// Search finds the subjects that match a query in all shards; see [shard.Table.Search].
-func (n *Node) Search(ctx context.Context, q *index.Query, f Freshness) (shard.SearchResult, error) {
-	return n.table.Search(ctx, q, f)
+// Search finds the subjects that match a query in all shards; see [requests.Router.Search].
+func (n *Node) Search(ctx context.Context, q *index.Query, f Freshness) (requests.SearchResult, error) {
+	return n.router.Search(ctx, q, f)
 }
 
 // ViewAtSearch opens a view of the subject's shard at the position at which it was searched.
-func (n *Node) ViewAtSearch(ctx context.Context, found shard.SearchResult, subject record.Subject) (*View, error) {
-	return n.table.ViewAtSearch(ctx, found, subject)
+func (n *Node) ViewAtSearch(ctx context.Context, found requests.SearchResult, subject record.Subject) (*View, error) {
+	return n.router.ViewAtSearch(ctx, found, subject)
 }
 
 // ViewSnapshot calls read with the subject's shard as it was at a [Node.Moment].
 func (n *Node) ViewSnapshot(
 	ctx context.Context, m record.Moment, subject record.Subject, read func(record.Reader) error,
 ) error {
-	return n.table.ViewSnapshot(ctx, m, subject, read)
+	return n.router.ViewSnapshot(ctx, m, subject, read)
 }
 
 // Walk visits the next page of subjects that may have records in the tables at m, and returns the next cursor.
@@ -52,7 +53,7 @@ func (n *Node) Walk(
 	ctx context.Context, m record.Moment, from record.Cursor, tables []record.Table,
 	visit func(record.Subject, record.Reader) error,
 ) (record.Cursor, error) {
-	return n.table.Walk(ctx, m, from, tables, visit)
+	return n.router.Walk(ctx, m, from, tables, visit)
 }
 
 // Now returns the cluster time, the source of all record timestamps. Never compare it with the system clock.

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
-	"vertebra/cluster/shard"
 	"vertebra/index"
 	"vertebra/storage"
 	"vertebra/storage/record"
@@ -72,7 +72,7 @@ func TestUpdateReplaysFirstOutcome(t *testing.T) {
 		n := StartNode(t, NodeConfig(t.TempDir()))
 		defer CloseNode(t, n)
 		id := record.RequestID{7}
-		remembered := func(town string) shard.TxnFunc {
+		remembered := func(town string) base.TxnFunc {
 			return func(v record.Reader) (record.Mutation, error) {
 				m, err := Put("s", "ann", town)(v)
 				m.Request, m.Outcome = id, record.Outcome{Status: 200, Version: m.Writes[0].Version, Subject: "s"}

@@ -3,6 +3,8 @@ package cluster
 import (
 	"testing"
 
+	"vertebra/cluster/requests"
+	"vertebra/cluster/rpc"
 	"vertebra/cluster/shard"
 	"vertebra/consensus/transport"
 	"vertebra/storage/record"
@@ -26,7 +28,7 @@ func TestPeerRequestPanicIsRecovered(t *testing.T) {
 	table.InitRoutes(1)
 	replicas := newReplicaSet(table, nil, replicaSetConfig{})
 	replicas.markOpened()
-	server := newPeerServer(table, replicas, newForwardedQueue(table.Host, &Config{Cores: 1}), peerHandlers{})
+	server := newPeerServer(requests.NewRouter(table), replicas, newForwardedQueue(table.Host, &Config{Cores: 1}), peerHandlers{})
 	command, err := (&record.Command{Kind: record.KindWipe}).AppendBinary(nil)
 	if err != nil {
 		t.Fatal(err)
@@ -36,13 +38,13 @@ func TestPeerRequestPanicIsRecovered(t *testing.T) {
 		body []byte
 		want error
 	}{
-		{shard.CallPropose, record.AppendBytes(nil, command), errPanicked},
-		{shard.CallProposeAll, nil, shard.ErrPeerCodec},
-		{shard.CallProposeAll, record.AppendBytes(nil, command), errPanicked},
+		{rpc.CallPropose, record.AppendBytes(nil, command), errPanicked},
+		{rpc.CallProposeAll, nil, rpc.ErrPeerCodec},
+		{rpc.CallProposeAll, record.AppendBytes(nil, command), errPanicked},
 	} {
 		resp, err := server.handle(t.Context(), transport.Peer{Node: string(c.body)}, c.kind, append([]byte{0}, c.body...))
 		if err != c.want {
-			t.Errorf("%s with %d bytes: got %v, %v", shard.CallName(c.kind), len(c.body), resp, err)
+			t.Errorf("%s with %d bytes: got %v, %v", rpc.CallName(c.kind), len(c.body), resp, err)
 		}
 	}
 }

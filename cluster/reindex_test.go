@@ -9,6 +9,7 @@ import (
 	"vertebra/cluster"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/jobs"
+	"vertebra/cluster/requests"
 	"vertebra/cluster/shard"
 	"vertebra/cluster/versions"
 	"vertebra/index"
@@ -136,7 +137,7 @@ func TestAnEmptiedShardIsReindexed(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, s := range n.Table().Shards()[1:] {
-			v, err := s.Local().View(t.Context())
+			v, err := requests.LocalView(t.Context(), s.Local())
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
-	"vertebra/cluster/shard"
 	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 	"vertebra/storage/record/prefetch"
@@ -20,7 +20,7 @@ var patientHint = &prefetch.Hint{Keys: []record.Key{PatientKey("")}}
 func startWithoutReplica(t testing.TB) *cluster.Node {
 	nodes := StartCluster(t, 4, func(c *cluster.Config) {
 		c.Shards, c.Voters, c.ReadLeases = 1, 3, true
-		none := func(record.Record) (shard.BatchTxn, bool) { return shard.BatchTxn{}, false }
+		none := func(record.Record) (base.BatchTxn, bool) { return base.BatchTxn{}, false }
 		c.Backfills = []cluster.Backfill{{Name: "labels", Table: record.Pointers, TxnFor: none}}
 	})
 	Settle(t, nodes[0])

@@ -9,6 +9,7 @@ import (
 
 	"vertebra/cluster"
 	. "vertebra/cluster/clustertest"
+	"vertebra/cluster/requests"
 	"vertebra/cluster/shard"
 	"vertebra/cluster/shard/detour"
 	"vertebra/storage/record"
@@ -49,7 +50,7 @@ func TestRecordsAreReadElsewhere(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				if away, ok := v.Reading.(*shard.RemoteRead); ok {
+				if away, ok := v.Reading.(*requests.RemoteRead); ok {
 					elsewhere++
 					large := subject == "summary" && !away.Bundle.Holds(20) && away.Bundle.Holds(1) && away.Bundle.Holds(3)
 					if subject == "few" && !away.Bundle.Complete || subject == "summary" && !large {

@@ -11,10 +11,12 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/control"
 	"vertebra/cluster/datadir"
 	"vertebra/cluster/faultpoint"
 	"vertebra/cluster/placement"
+	"vertebra/cluster/rpc"
 	"vertebra/cluster/shard"
 	"vertebra/consensus"
 	"vertebra/consensus/condlock"
@@ -78,7 +80,7 @@ func (rs *replicaSet) replica(group uint32) *shard.Replica {
 	if !rs.isOpen() {
 		return nil
 	}
-	if s := rs.table.ShardByID(ShardID(min(group, shard.MaxShardID+1))); s != nil {
+	if s := rs.table.ShardByID(ShardID(min(group, base.MaxShardID+1))); s != nil {
 		return s.Local()
 	}
 	return nil
@@ -280,7 +282,7 @@ func (rs *replicaSet) openEmpty(ctx context.Context, q control.OpenRequest) erro
 	}
 	s := rs.table.ShardByID(id)
 	if s == nil {
-		return shard.ErrPeerCodec
+		return rpc.ErrPeerCodec
 	}
 	open := s.Local()
 	switch was := list[id]; {
@@ -299,7 +301,7 @@ func (rs *replicaSet) openEmpty(ctx context.Context, q control.OpenRequest) erro
 func (rs *replicaSet) resetReplica(ctx context.Context, s *shard.Shard, as datadir.Holding) (*shard.Replica, error) {
 	// A local replica that has not applied a split yet still owns the slots, and may create this shard from them.
 	if claim := s.Claim(); s.IsRetired() || rs.awaitsMerge(s.ID) || rs.host.Store.CheckSlotsFree(storage.ShardID(s.ID), claim.Low, claim.High) != nil {
-		return nil, shard.Retry(ErrUnavailable, time.Second)
+		return nil, base.Retry(ErrUnavailable, time.Second)
 	}
 	if err := rs.erase(ctx, s.ID, as); err != nil {
 		return nil, err
@@ -323,13 +325,13 @@ func (rs *replicaSet) awaitPlacement(ctx context.Context, version uint64) error 
 	}
 	control := rs.table.ShardByID(0).Local()
 	if control == nil || control.Group() == nil {
-		return shard.Retry(ErrUnavailable, time.Second)
+		return base.Retry(ErrUnavailable, time.Second)
 	}
 	if err := control.ReadBarrier(ctx); err != nil {
 		return err
 	}
 	if e := rs.config.directory.Load(); !e.Stored || e.Placement.Version < version {
-		return shard.Retry(ErrUnavailable, time.Second)
+		return base.Retry(ErrUnavailable, time.Second)
 	}
 	return nil
 }

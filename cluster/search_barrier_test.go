@@ -136,7 +136,7 @@ func TestSearchWaitsForAFollowerThatIsBehind(t *testing.T) {
 		replicas, _ := n.Table().Searchers()
 		defer n.Table().ShardOf("s").Local().StallApply()()
 		Update(t, leader, "s", record.RequestID{}, Put("s", "ann", "leeds"))
-		found, err := n.Table().SearchLocal(t.Context(), nameQuery(t, "ann"), cluster.Freshness{}, replicas)
+		found, err := n.Router().SearchLocal(t.Context(), nameQuery(t, "ann"), cluster.Freshness{}, replicas)
 		if !errors.Is(err, cluster.ErrUnavailable) {
 			t.Errorf("found %v, %v", found.Matches, err)
 		}
@@ -146,7 +146,7 @@ func TestSearchWaitsForAFollowerThatIsBehind(t *testing.T) {
 // Two nodes of five are no majority, although the leader and its follower still reach each other.
 func TestSearchNeedsAMajority(t *testing.T) {
 	checkNeedsMajority(t, func(t *testing.T, n *cluster.Node, replicas []*shard.Replica) error {
-		_, err := n.Table().SearchLocal(t.Context(), nameQuery(t, "ann"), cluster.Freshness{}, replicas)
+		_, err := n.Router().SearchLocal(t.Context(), nameQuery(t, "ann"), cluster.Freshness{}, replicas)
 		return err
 	})
 }

@@ -6,7 +6,7 @@ import (
 
 	"vertebra/cluster"
 	. "vertebra/cluster/clustertest"
-	"vertebra/cluster/shard"
+	"vertebra/cluster/requests"
 	"vertebra/storage/record"
 )
 
@@ -15,10 +15,10 @@ func TestAHitThatIsNotHereIsRefusedAsAnyRead(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		n := StartNode(t, NodeConfig(t.TempDir()))
 		made := Update(t, n, "a", record.RequestID{}, Put("a", "ann", "leeds"))
-		found := shard.SearchResult{Position: made.Position}
+		found := requests.SearchResult{Position: made.Position}
 		ahead := made.Position.Of(n.Table().ShardOf("a").ID)
 		ahead.Index += 1000
-		view, err := n.ViewAtSearch(t.Context(), shard.SearchResult{Position: cluster.Position{}.With(ahead)}, "a")
+		view, err := n.ViewAtSearch(t.Context(), requests.SearchResult{Position: cluster.Position{}.With(ahead)}, "a")
 		NoError(t, err)
 		if _, _, err := view.Get(PatientKey("a")); !errors.Is(err, cluster.ErrUnavailable) {
 			t.Errorf("at a position that the replica has not reached: %v", err)

@@ -8,10 +8,10 @@ import (
 	"vertebra/cluster"
 	"vertebra/cluster/backup"
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/jobs"
 	"vertebra/cluster/placement"
-	"vertebra/cluster/shard"
 	"vertebra/lab/testenv"
 	"vertebra/storage/record"
 )
@@ -108,11 +108,11 @@ func TestQueueKeysOfAbsorbedShardsSortInOrder(t *testing.T) {
 }
 
 func TestPositionHoldsAllShardsWithTheHighestIDs(t *testing.T) {
-	p := cluster.Position{}.With(shard.LogPosition{Index: 1})
+	p := cluster.Position{}.With(base.LogPosition{Index: 1})
 	for i := range cluster.ShardID(placement.MaxShards) {
-		p = p.With(shard.LogPosition{Shard: placement.MaxShardID - i, Generation: 1 << 16, Index: 1 << 50})
+		p = p.With(base.LogPosition{Shard: placement.MaxShardID - i, Generation: 1 << 16, Index: 1 << 50})
 	}
-	if parsed, err := cluster.ParsePosition(p.String()); err != nil || parsed.Of(shard.MaxShardID).Index != 1<<50 {
+	if parsed, err := cluster.ParsePosition(p.String()); err != nil || parsed.Of(base.MaxShardID).Index != 1<<50 {
 		t.Error("the position was not preserved:", err)
 	}
 }

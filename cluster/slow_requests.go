@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"vertebra/cluster/placement"
-	"vertebra/cluster/shard"
+	"vertebra/cluster/rpc"
 	"vertebra/cluster/slowlog"
 )
 
@@ -33,7 +33,7 @@ func (n *Node) SlowRequests(ctx context.Context, q slowlog.Query) slowlog.Report
 			continue
 		}
 		wg.Go(func() {
-			err := n.host.CallJSON(ctx, node.Server().String(), shard.CallSlowRequests, q, &reports[i])
+			err := n.host.CallJSON(ctx, node.Server().String(), rpc.CallSlowRequests, q, &reports[i])
 			if err != nil || !q.IsAnsweredBy(reports[i]) {
 				reports[i] = slowlog.Report{Missing: []string{node.ID}}
 			}

@@ -16,6 +16,7 @@ import (
 	"vertebra/cluster"
 	"vertebra/cluster/backup"
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/control"
 	"vertebra/cluster/jobs"
@@ -204,7 +205,7 @@ func TestSplitOfALoneNode(t *testing.T) {
 	NewMail().Configure(&config)
 	n := StartNode(t, config)
 	t.Cleanup(func() { CloseNode(t, n) })
-	remembered := func(subject record.Subject) shard.TxnFunc {
+	remembered := func(subject record.Subject) base.TxnFunc {
 		return func(record.Reader) (record.Mutation, error) {
 			return record.Mutation{Request: record.RequestID{7}, Appends: []record.Append{{Key: record.Key{Subject: subject, Table: Pictures}}}}, nil
 		}

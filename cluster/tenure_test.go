@@ -8,6 +8,7 @@ import (
 
 	"vertebra/cluster"
 	. "vertebra/cluster/clustertest"
+	"vertebra/cluster/rpc"
 	"vertebra/cluster/shard"
 	"vertebra/storage/record"
 )
@@ -79,7 +80,7 @@ func TestALeaderShowsNothingBelowItsMarker(t *testing.T) {
 	n, _, _ := heldNode(t)
 	r := n.Table().Shards()[1].Local()
 	_, marker, _ := r.Tenure()
-	if s := shard.ReportVisible(r, "n2@x", 0); s.Verdict == shard.StatusOK && s.Visible < marker {
+	if s := shard.ReportVisible(r, "n2@x", 0); s.Verdict == rpc.StatusOK && s.Visible < marker {
 		t.Errorf("says that it shows %d of term %d, whose marker is %d", s.Visible, s.Term, marker)
 	}
 }

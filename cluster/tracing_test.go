@@ -357,7 +357,7 @@ func TestTracingThatIsOffAllocatesNothing(t *testing.T) {
 	} {
 		s := &shard.Shard{Host: &shard.Host{Tracer: test.tracer}}
 		made := testing.AllocsPerRun(100, func() {
-			ctx, hop := s.StartSpan(test.ctx, shard.SpanView)
+			ctx, hop := s.StartSpan(test.ctx, shard.SpanPropose)
 			hop.Stages(nil)
 			hop.End(cluster.ErrStale)
 			if ctx != test.ctx || hop.On() {

@@ -8,6 +8,7 @@ import (
 
 	"vertebra/cluster"
 	. "vertebra/cluster/clustertest"
+	"vertebra/cluster/rpc"
 	"vertebra/cluster/shard"
 	"vertebra/lab/simnet"
 	"vertebra/storage/record"
@@ -31,7 +32,7 @@ func TestTwoNodesDoNotWaitForEachOthersTurn(t *testing.T) {
 		}
 		ask := func(from *shard.Shard, to *cluster.Node, i int) {
 			question := append([]byte{byte(from.ID)}, subject...)
-			_, _ = from.Host.Peers.Call(ctx, to.Host().Server, shard.CallTurn, question) // as TakeTurn does
+			_, _ = from.Host.Peers.Call(ctx, to.Host().Server, rpc.CallTurn, question) // as TakeTurn does
 			wait <- i
 		}
 		go ask(sa, nodes[1], 0)
@@ -74,7 +75,7 @@ func TestATurnThatIsNotTakenIsGivenBack(t *testing.T) {
 		asking := make(chan struct{})
 		go func() {
 			defer close(asking)
-			(&shard.Txn{Shard: asks, Subject: "s"}).TakeTurn(client)
+			asks.TakeTurn(client, "s")
 		}()
 		Until(t, "the turn is waited for", func() bool {
 			return line.Waiting("s") == 1

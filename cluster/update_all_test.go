@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
-	"vertebra/cluster/shard"
 	"vertebra/storage/record"
 )
 
@@ -101,7 +101,7 @@ func TestUpdateAllRejectsOversizedMutation(t *testing.T) {
 				{{Subject: "large", Rule: large}},
 				{{Subject: "large", Rule: large}, {Subject: "small", Rule: Put("small", "ann", "leeds")}},
 			} {
-				var responses []shard.BatchResult
+				var responses []base.BatchResult
 				RetryUntilLeader(t, func() (lost error) {
 					responses = n.UpdateAll(t.Context(), asks)
 					for _, a := range responses {

@@ -55,6 +55,7 @@ type watchdogConfig struct {
 	coresAreBusy func() bool          // may be nil
 	hasCutLink   func() bool
 	checkReady   func() error
+	localViews   func() uint64
 	// roundTrip returns the smoothed round trip to a server, and shortestRoundTrip the shortest recent one.
 	roundTrip, shortestRoundTrip func(server string) (time.Duration, bool)
 }
@@ -114,7 +115,7 @@ func (w *watchdog) run(ctx context.Context, gossip *membership.Gossip) {
 
 // sample reads the node's counters. Writes are counted at the leader, and reads where the view is opened.
 func (w *watchdog) sample() counters {
-	c := counters{at: w.clock.Now(), reads: w.host.Counts.LocalViews(), processor: processorTime()}
+	c := counters{at: w.clock.Now(), reads: w.config.localViews(), processor: processorTime()}
 	for _, s := range w.table.Shards() {
 		if r := s.Local(); r != nil {
 			c.writes += r.CommittedAsLeader()

@@ -18,9 +18,9 @@ import (
 	"vertebra/cluster"
 	"vertebra/cluster/backup"
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/base"
 	"vertebra/cluster/clustertest"
 	"vertebra/cluster/placement"
-	"vertebra/cluster/shard"
 	"vertebra/cluster/versions"
 	"vertebra/lab/testenv"
 	"vertebra/storage/record"
@@ -63,7 +63,7 @@ func (r *bodyRig) use(t *testing.T, n *cluster.Node) {
 }
 
 func (r *bodyRig) Update(ctx context.Context, subject record.Subject, request record.RequestID,
-	rule shard.TxnFunc) (backend.Commit, error) {
+	rule base.TxnFunc) (backend.Commit, error) {
 	var m record.Mutation
 	commit, err := r.spine.Node.Update(ctx, subject, request, func(reader record.Reader) (_ record.Mutation, err error) {
 		m, err = rule(reader)

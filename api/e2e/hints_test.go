@@ -21,6 +21,7 @@ import (
 	"vertebra/api/server/backend"
 	"vertebra/api/services/pointers"
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/cluster/clustertest"
 	"vertebra/cluster/shard"
 	"vertebra/cluster/versions"
@@ -66,7 +67,7 @@ func (r *hintRig) traced(ctx context.Context) context.Context {
 
 func (r *hintRig) countPrefetched(reader record.Reader) {
 	if view, ok := reader.(*cluster.View); ok && view.Of == nil {
-		r.prefetched.Add(int64(len(view.Reading.(*shard.RemoteRead).Bundle.Records)))
+		r.prefetched.Add(int64(len(view.Reading.(*requests.RemoteRead).Bundle.Records)))
 	}
 }
 
@@ -77,7 +78,7 @@ func (r *hintRig) View(ctx context.Context, subject record.Subject, f cluster.Fr
 }
 
 func (r *hintRig) Update(ctx context.Context, subject record.Subject, request record.RequestID,
-	rule shard.TxnFunc) (backend.Commit, error) {
+	rule base.TxnFunc) (backend.Commit, error) {
 	clustertest.Pause(r.t, shard.RefreshInterval) // followers catch up, so that no transaction is retried
 	return r.Node.Update(r.traced(ctx), subject, request, func(reader record.Reader) (record.Mutation, error) {
 		r.countPrefetched(reader)

@@ -25,6 +25,7 @@ import (
 	"vertebra/api/services/pointers"
 	"vertebra/api/services/prescriptions"
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/cluster/clustertest"
 	"vertebra/cluster/shard"
 	"vertebra/storage/record"
@@ -140,7 +141,7 @@ func (r *historyRig) count(rec record.Record) {
 
 // counted counts the records that came with a view, and returns a view that counts those that are read.
 func (r *historyRig) counted(view *cluster.View) countedView {
-	if remote, ok := view.Reading.(*shard.RemoteRead); ok {
+	if remote, ok := view.Reading.(*requests.RemoteRead); ok {
 		for _, rec := range remote.Bundle.Records {
 			r.count(rec)
 		}
@@ -163,7 +164,7 @@ func (r *historyRig) View(ctx context.Context, subject record.Subject, f cluster
 }
 
 func (r *historyRig) Update(ctx context.Context, subject record.Subject, request record.RequestID,
-	rule shard.TxnFunc) (backend.Commit, error) {
+	rule base.TxnFunc) (backend.Commit, error) {
 	clustertest.Pause(r.t, shard.RefreshInterval) // followers catch up, so that no transaction is retried
 	return r.Node.Update(sampled(ctx), subject, request, func(reader record.Reader) (record.Mutation, error) {
 		return rule(r.counted(reader.(*cluster.View)))

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/rpc"
 	"vertebra/cluster/shard"
 	"vertebra/consensus"
 )
@@ -115,7 +116,7 @@ func (s *Service) send(ctx context.Context, server string, req request) (resp re
 	defer cancel()
 	if server == s.host.Server {
 		resp = s.handle(ctx, req)
-	} else if s.host.CallJSON(ctx, server, shard.CallBackup, req, &resp) != nil {
+	} else if s.host.CallJSON(ctx, server, rpc.CallBackup, req, &resp) != nil {
 		return response{}, fmt.Errorf("%s %w", nodeOf(server), errUnreachable)
 	}
 	if resp.Error != "" {
@@ -126,7 +127,7 @@ func (s *Service) send(ctx context.Context, server string, req request) (resp re
 
 // Handle handles a shard.CallBackup.
 func (s *Service) Handle(ctx context.Context, body []byte) ([]byte, error) {
-	return shard.HandleJSON(body, func(req request) (response, error) {
+	return rpc.HandleJSON(body, func(req request) (response, error) {
 		ctx, cancel := context.WithTimeout(ctx, callTimeout)
 		defer cancel()
 		return s.handle(ctx, req), nil
@@ -151,7 +152,7 @@ func (s *Service) handle(ctx context.Context, req request) (resp response) {
 	case req.Progress:
 		resp.Progress = s.progress()
 	default:
-		err = shard.ErrPeerCodec
+		err = rpc.ErrPeerCodec
 	}
 	if err != nil {
 		return response{Error: err.Error(), Temporary: ctx.Err() != nil}
@@ -168,7 +169,7 @@ func nodeOf(server string) string {
 // replicas returns this node's open replicas.
 func (s *Service) replicas() map[uint16]*shard.Replica {
 	held := map[uint16]*shard.Replica{}
-	for _, of := range s.table.Shards() {
+	for _, of := range s.router.Shards() {
 		if r := of.Local(); r != nil && r.Group() != nil {
 			held[uint16(r.ID)] = r
 		}

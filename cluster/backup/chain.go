@@ -92,7 +92,7 @@ func endOf(ctx context.Context, contents archive.Contents) (archive.ShardCut, er
 // sources returns the servers from which a shard can be copied. Followers that are slow or short of disk space come
 // last among the followers.
 func (s *Service) sources(id uint16) (followers []string, leader string) {
-	for _, of := range s.table.Shards() {
+	for _, of := range s.router.Shards() {
 		if uint16(of.ID) == id {
 			leader = of.Leader()
 		}

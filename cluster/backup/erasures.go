@@ -46,7 +46,7 @@ type erasureState struct {
 
 // readControl calls read with a view of the local replica of the control group, which may be stale.
 func (s *Service) readControl(read func(*storage.View) error) error {
-	r := s.table.ShardByID(0).Local()
+	r := s.router.ShardByID(0).Local()
 	if r == nil || r.State.AppliedIndex() == 0 {
 		return errors.New("this node has no replica of the control group yet")
 	}
@@ -155,7 +155,7 @@ func (r *erasureRecorder) arm(ctx context.Context, list record.Record) error {
 			Writes: []record.Write{{Key: list.Key, Version: list.Version + 1, Body: list.Body, Postings: due}},
 		}, nil
 	}
-	_, err := r.service.table.Update(ctx, list.Key.Subject, record.RequestID{}, rule)
+	_, err := r.service.router.Update(ctx, list.Key.Subject, record.RequestID{}, rule)
 	return err
 }
 
@@ -181,7 +181,7 @@ func withDestinations(all []record.ErasureDestination, p Plan, cluster string) [
 }
 
 func (r *erasureRecorder) update(ctx context.Context, change func(*[]record.ErasureDestination)) error {
-	return updateRecord(ctx, r.service.table.Update, record.ErasureDestinationsKey(),
+	return updateRecord(ctx, r.service.router.Update, record.ErasureDestinationsKey(),
 		func(all *[]record.ErasureDestination) error {
 			change(all)
 			return nil

@@ -54,7 +54,7 @@ func (s *Service) submitRecovered(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
 	defer cancel()
-	if err := s.table.AwaitControl(ctx); err != nil {
+	if err := s.router.AwaitControl(ctx); err != nil {
 		return err
 	}
 	register, err := s.register()
@@ -78,7 +78,7 @@ func (s *Service) submitRecovered(ctx context.Context) error {
 
 // put replaces a record of the control group.
 func (s *Service) put(ctx context.Context, key record.Key, body []byte) error {
-	_, err := s.table.Update(ctx, key.Subject, record.RequestID{}, func(r record.Reader) (record.Mutation, error) {
+	_, err := s.router.Update(ctx, key.Subject, record.RequestID{}, func(r record.Reader) (record.Mutation, error) {
 		old, _, err := r.Get(key)
 		return record.Mutation{
 			Reads:  []record.Read{{Key: key, Version: old.Version}},

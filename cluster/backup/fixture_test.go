@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/base"
 	"vertebra/cluster/shard"
 	"vertebra/consensus"
 	"vertebra/storage/record"
@@ -25,15 +26,15 @@ func check(t *testing.T, err error) {
 type memoryGroup map[record.Key]record.Record
 
 func (g memoryGroup) update(
-	_ context.Context, _ record.Subject, _ record.RequestID, rule shard.TxnFunc,
-) (shard.TxnResult, error) {
+	_ context.Context, _ record.Subject, _ record.RequestID, rule base.TxnFunc,
+) (base.TxnResult, error) {
 	m, err := rule(recordtest.New(slices.Collect(maps.Values(g))...))
 	if err == nil {
 		for _, w := range m.Writes {
 			g[w.Key] = record.Record{Key: w.Key, Version: w.Version, Body: w.Body}
 		}
 	}
-	return shard.TxnResult{}, err
+	return base.TxnResult{}, err
 }
 
 func emptyArchive(t *testing.T) place {

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/base"
 	"vertebra/cluster/control"
-	"vertebra/cluster/shard"
 	"vertebra/storage/record"
 )
 
@@ -111,9 +111,9 @@ func readRecord[T any](v getter, key record.Key) (p T, version uint64, err error
 
 // plan reads the plan from the local replica, which may be stale.
 func (s *Service) plan() (Plan, error) {
-	r := s.table.ShardByID(0).Local()
+	r := s.router.ShardByID(0).Local()
 	if r == nil || r.State.AppliedIndex() == 0 {
-		return Plan{}, shard.Retry(shard.ErrUnavailable, time.Second)
+		return Plan{}, base.Retry(base.ErrUnavailable, time.Second)
 	}
 	view, err := r.State.View(r.State.AppliedIndex())
 	if err != nil {
@@ -126,11 +126,11 @@ func (s *Service) plan() (Plan, error) {
 
 // change updates the plan. It may call the function more than once.
 func (s *Service) change(ctx context.Context, change func(*Plan) error) error {
-	return updateRecord(ctx, s.table.Update, PlanKey(), change)
+	return updateRecord(ctx, s.router.Update, PlanKey(), change)
 }
 
-// updateFunc runs a transaction; see [shard.Table.Update].
-type updateFunc func(context.Context, record.Subject, record.RequestID, shard.TxnFunc) (shard.TxnResult, error)
+// updateFunc runs a transaction; see [requests.Router.Update].
+type updateFunc func(context.Context, record.Subject, record.RequestID, base.TxnFunc) (base.TxnResult, error)
 
 // updateRecord changes a JSON record of the control group. If the value stays the same, it is a linearizable read.
 func updateRecord[T any](ctx context.Context, update updateFunc, key record.Key, change func(*T) error) error {
@@ -169,7 +169,7 @@ func (s *Service) admit(ctx context.Context, location *string, rate int64) (err 
 	if rate != 0 && rate < minRate {
 		return reject("the rate must be at least %d KiB per second", minRate>>10)
 	}
-	return s.table.AwaitControl(ctx)
+	return s.router.AwaitControl(ctx)
 }
 
 // isInside reports whether a path, which need not exist, is a directory or lies below it.

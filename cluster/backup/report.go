@@ -85,7 +85,7 @@ func (s *Service) Report(ctx context.Context) (r Report, err error) {
 		return r, err
 	}
 	r.ErasureRisks = erasures.risks()
-	if leader := s.table.ShardByID(0).Leader(); leader != "" && (r.Schedule != nil || r.Job != nil) {
+	if leader := s.router.ShardByID(0).Leader(); leader != "" && (r.Schedule != nil || r.Job != nil) {
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
 		resp, _ := s.send(ctx, leader, request{Progress: true}) // on failure Progress stays nil
@@ -97,7 +97,7 @@ func (s *Service) Report(ctx context.Context) (r Report, err error) {
 
 // CurrentReport is like Report, but its plan is linearizable, so it needs a quorum.
 func (s *Service) CurrentReport(ctx context.Context) (Report, error) {
-	if err := s.table.AwaitControl(ctx); err != nil {
+	if err := s.router.AwaitControl(ctx); err != nil {
 		return Report{}, err
 	}
 	return s.Report(ctx)

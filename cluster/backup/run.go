@@ -12,9 +12,9 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/base"
 	"vertebra/cluster/control"
 	"vertebra/cluster/placement"
-	"vertebra/cluster/shard"
 	"vertebra/storage/record"
 )
 
@@ -271,7 +271,7 @@ func sameSlots(a, b archive.ShardCut) bool {
 func (r *run) isPlaced(cut archive.Cut) error {
 	replica := r.service.replicas()[0]
 	if replica == nil {
-		return shard.ErrNoReplica
+		return base.ErrNoReplica
 	}
 	view, err := replica.State.View(cut.Shards[0].Index)
 	if err != nil {

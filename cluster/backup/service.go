@@ -12,6 +12,7 @@ import (
 	"vertebra/cluster/backup/archive"
 	"vertebra/cluster/control"
 	"vertebra/cluster/placement"
+	"vertebra/cluster/requests"
 	"vertebra/cluster/shard"
 	"vertebra/consensus/pacing"
 	"vertebra/storage/sealed"
@@ -20,7 +21,7 @@ import (
 // Service is a node's backup service. It is safe for concurrent use.
 type Service struct {
 	host      *shard.Host
-	table     *shard.Table
+	router    *requests.Router
 	directory *control.Directory
 	clusterID func(context.Context) (string, error)
 	// clock is the machine's clock, which measures intervals.
@@ -63,7 +64,7 @@ func New(node *control.Control, config Config) *Service {
 	h := node.Host
 	s := &Service{
 		host:      h,
-		table:     node.Table,
+		router:    node.Router,
 		directory: &node.Directory,
 		clusterID: node.ClusterID,
 		clock:     h.Clock.Base,
@@ -75,7 +76,7 @@ func New(node *control.Control, config Config) *Service {
 	}
 	s.cutter = newCutter(s, s.directory.Version, &h.Clock, &h.Background, s.pace, s.metrics.holds.Observe)
 	s.source = newSource(h, s.replicas, s.archiveAt, s.plan, s.metrics.written)
-	s.owner = newArchiveOwner(s.table.Update, s.Cut, func() string { return nodeOf(h.Server) })
+	s.owner = newArchiveOwner(s.router.Update, s.Cut, func() string { return nodeOf(h.Server) })
 	return s
 }
 
@@ -90,7 +91,7 @@ func (s *Service) Run(ctx context.Context) {
 	erasures := &erasureRecorder{service: s}
 	for s.wait(ctx, s.pace) {
 		var wanted []string
-		if r := s.table.ShardByID(0).Local(); r != nil && r.Established() {
+		if r := s.router.ShardByID(0).Local(); r != nil && r.Established() {
 			p, err := s.plan()
 			if err != nil {
 				continue

@@ -12,7 +12,9 @@ import (
 
 	"vertebra/cluster/background"
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/base"
 	"vertebra/cluster/faultpoint"
+	"vertebra/cluster/rpc"
 	"vertebra/cluster/shard"
 	"vertebra/consensus"
 	"vertebra/consensus/pacing"
@@ -127,7 +129,7 @@ func (s *source) ship(ctx context.Context, req shipRequest) (*shipped, error) {
 	case err != nil:
 		return nil, err
 	case len(entries) == 0:
-		return nil, shard.ErrPeerCodec
+		return nil, rpc.ErrPeerCodec
 	}
 	at, err := s.reach(ctx, req.address)
 	if err != nil {
@@ -248,7 +250,7 @@ func (s *source) base(ctx context.Context, req baseRequest) (*baseProgress, erro
 		w.done, w.err = true, err
 	}) {
 		stop(nil)
-		return nil, errors.Join(shard.ErrClosed, snapshot.Close())
+		return nil, errors.Join(base.ErrClosed, snapshot.Close())
 	}
 	s.writing = w
 	return new(w.progress), nil

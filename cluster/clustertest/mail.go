@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"vertebra/cluster"
-	"vertebra/cluster/shard"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
@@ -166,7 +166,7 @@ func Emit(t testing.TB, n *cluster.Node, subject record.Subject, text string, to
 }
 
 // EmitRule returns the transaction function that [Emit] applies.
-func EmitRule(subject record.Subject, text string, to ...string) shard.TxnFunc {
+func EmitRule(subject record.Subject, text string, to ...string) base.TxnFunc {
 	return func(v record.Reader) (record.Mutation, error) {
 		m, err := Put(subject, "ann", "leeds")(v)
 		m.Events = []record.Event{{Type: "told", Subject: subject, Body: []byte(text + "|" + strings.Join(to, " "))}}

@@ -7,7 +7,8 @@ import (
 	"testing"
 
 	"vertebra/cluster"
-	"vertebra/cluster/shard"
+	"vertebra/cluster/base"
+	"vertebra/cluster/requests"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
@@ -36,12 +37,12 @@ func PatientKey(subject record.Subject) record.Key {
 }
 
 // Put returns a transaction function that writes the next version of a patient.
-func Put(subject record.Subject, name, town string) shard.TxnFunc {
+func Put(subject record.Subject, name, town string) base.TxnFunc {
 	return PutBy(SearchProfile(), subject, name, town)
 }
 
 // PutBy is like [Put], with the given search profile.
-func PutBy(profile *index.Profile, subject record.Subject, name, town string) shard.TxnFunc {
+func PutBy(profile *index.Profile, subject record.Subject, name, town string) base.TxnFunc {
 	return func(v record.Reader) (record.Mutation, error) {
 		old, _, err := v.Get(PatientKey(subject))
 		if err != nil {
@@ -60,7 +61,7 @@ func PutBy(profile *index.Profile, subject record.Subject, name, town string) sh
 }
 
 // Update applies a transaction exactly once, retrying across leader changes. If id is zero, it generates one.
-func Update(t testing.TB, n *cluster.Node, subject record.Subject, id record.RequestID, rule shard.TxnFunc) (d shard.TxnResult) {
+func Update(t testing.TB, n *cluster.Node, subject record.Subject, id record.RequestID, rule base.TxnFunc) (d base.TxnResult) {
 	t.Helper()
 	if id.IsZero() {
 		binary.LittleEndian.PutUint64(id[:], rand.Uint64())
@@ -101,7 +102,7 @@ func Find(t testing.TB, n *cluster.Node, field index.Field, value string, limit 
 	if err != nil {
 		t.Fatal(err)
 	}
-	var found shard.SearchResult
+	var found requests.SearchResult
 	RetryUntilLeader(t, func() (err error) {
 		found, err = n.Search(t.Context(), q, cluster.Freshness{})
 		return err

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"time"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/placement"
-	"vertebra/cluster/shard"
 	"vertebra/storage/record"
 )
 
@@ -18,13 +18,13 @@ func (g *Control) admitNode(ctx context.Context, request joinRequest) (joinRespo
 	}
 	e, candidate := g.Directory.Load(), request.Node
 	if !e.Stored {
-		return joinResponse{}, shard.Retry(shard.ErrUnavailable, time.Second)
+		return joinResponse{}, base.Retry(base.ErrUnavailable, time.Second)
 	}
 	resp := joinResponse{Shards: g.startup.formed.Shards, Settings: e.Settings, Parent: g.startup.formed.Parent}
 	if len(e.Placement.ReplicasOn(candidate.Server())) > 0 { // a bootstrap node that crashed early, whose votes are needed
 		resp.Settings = g.startup.formed.Settings // it must compute the initial placement from the original settings
 		if resp.Founders = g.startup.formed.Founders; resp.Founders == nil {
-			return joinResponse{}, shard.Retry(shard.ErrUnavailable, time.Second) // only a bootstrap node has the list
+			return joinResponse{}, base.Retry(base.ErrUnavailable, time.Second) // only a bootstrap node has the list
 		}
 	}
 	admit := func(old []byte) ([]byte, error) {
@@ -45,7 +45,7 @@ func (g *Control) admitNode(ctx context.Context, request joinRequest) (joinRespo
 		}
 		return placement.EncodeNode(next)
 	}
-	_, err := g.Table.Update(ctx, nodeKey(candidate.ID).Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
+	_, err := g.Router.Update(ctx, nodeKey(candidate.ID).Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
 		// Write the version first, because a node without one counts as the oldest release.
 		err = errors.Join(
 			g.Versions.changeVersion(&m, v, candidate.ID, request.Knows),

@@ -8,7 +8,7 @@ import (
 
 	"vertebra/cluster/health"
 	"vertebra/cluster/placement"
-	"vertebra/cluster/shard"
+	"vertebra/cluster/rpc"
 )
 
 // measureTimeout is the timeout of shard.CallMeasure.
@@ -65,7 +65,7 @@ func (g *Control) measureLinks(ctx context.Context, s *placement.Status, reports
 // measureAt runs a request on a server, which may be this node.
 func (g *Control) measureAt(ctx context.Context, server string, req measureRequest) (resp measureResponse, err error) {
 	if server != g.Host.Server {
-		err = g.Host.CallJSON(ctx, server, shard.CallMeasure, req, &resp)
+		err = g.Host.CallJSON(ctx, server, rpc.CallMeasure, req, &resp)
 		return resp, err
 	}
 	undialled := make(chan []placement.Server, 1)

@@ -5,7 +5,9 @@ import (
 	"errors"
 	"time"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/placement"
+	"vertebra/cluster/rpc"
 	"vertebra/cluster/shard"
 	"vertebra/storage/record"
 )
@@ -29,7 +31,7 @@ func (c replicaChecksums) checksum(
 	if server.String() == c.host.Server {
 		return c.local(ctx, req)
 	}
-	err = c.host.CallJSON(ctx, server.String(), shard.CallChecksum, req, &resp)
+	err = c.host.CallJSON(ctx, server.String(), rpc.CallChecksum, req, &resp)
 	return resp, err
 }
 
@@ -37,14 +39,14 @@ func (c replicaChecksums) checksum(
 func (c replicaChecksums) local(ctx context.Context, req checksumRequest) (checksumResponse, error) {
 	s := c.table.ShardByID(req.Shard)
 	if s == nil {
-		return checksumResponse{}, shard.ErrNoReplica
+		return checksumResponse{}, base.ErrNoReplica
 	}
 	r := s.Local()
 	if r == nil || r.Group() == nil {
-		return checksumResponse{}, shard.ErrNoReplica
+		return checksumResponse{}, base.ErrNoReplica
 	}
 	if err := r.Visible.Wait(ctx, req.At); err != nil {
-		return checksumResponse{}, shard.Retry(shard.ErrUnavailable, time.Second)
+		return checksumResponse{}, base.Retry(base.ErrUnavailable, time.Second)
 	}
 	view, err := r.State.View(req.At)
 	if errors.Is(err, record.ErrCollected) {

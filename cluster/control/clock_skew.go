@@ -12,6 +12,7 @@ import (
 
 	"vertebra/cluster/membership"
 	"vertebra/cluster/placement"
+	"vertebra/cluster/rpc"
 	"vertebra/cluster/shard"
 	"vertebra/consensus/pacing"
 	"vertebra/consensus/transport"
@@ -140,7 +141,7 @@ func (w *clockWatch) poll(ctx context.Context) {
 }
 
 func (w *clockWatch) sample(ctx context.Context, server string) (a clockSample, err error) {
-	resp, err := w.peers.Call(ctx, server, shard.CallClock, nil)
+	resp, err := w.peers.Call(ctx, server, rpc.CallClock, nil)
 	a.at = w.clock.Base.Now()
 	if errors.Is(err, transport.ErrRemote) {
 		return a, nil
@@ -148,12 +149,12 @@ func (w *clockWatch) sample(ctx context.Context, server string) (a clockSample, 
 	if err != nil {
 		return a, err
 	}
-	if len(resp) == 0 || shard.RPCStatus(resp[0]) != shard.StatusOK {
-		return a, shard.ErrPeerCodec // an older release that is still starting
+	if len(resp) == 0 || rpc.Status(resp[0]) != rpc.StatusOK {
+		return a, rpc.ErrPeerCodec // an older release that is still starting
 	}
 	micros, size := binary.Varint(resp[1:])
 	if size <= 0 {
-		return a, shard.ErrPeerCodec
+		return a, rpc.ErrPeerCodec
 	}
 	a.peerTime = time.UnixMicro(micros)
 	return a, nil

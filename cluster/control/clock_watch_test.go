@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"vertebra/cluster/membership"
+	"vertebra/cluster/rpc"
 	"vertebra/cluster/shard"
 	"vertebra/consensus/transport"
 )
@@ -40,11 +41,11 @@ func TestClockWatchMeasuresSkew(t *testing.T) {
 				<-ctx.Done()
 				return nil, ctx.Err()
 			}
-			return binary.AppendVarint([]byte{byte(shard.StatusOK)}, time.Now().Add(offset).UnixMicro()), nil
+			return binary.AppendVarint([]byte{byte(rpc.StatusOK)}, time.Now().Add(offset).UnixMicro()), nil
 		}
 	}
 	olderRelease := func(context.Context) ([]byte, error) { return nil, transport.ErrRemote }
-	truncated := func(context.Context) ([]byte, error) { return []byte{byte(shard.StatusOK)}, nil }
+	truncated := func(context.Context) ([]byte, error) { return []byte{byte(rpc.StatusOK)}, nil }
 	const always = math.MaxInt
 	for _, c := range []struct {
 		name        string

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
 	"vertebra/consensus/pacing"
@@ -47,10 +48,10 @@ const (
 
 type (
 	checksumRequest struct {
-		Shard shard.ShardID `json:"shard"`
-		At    uint64        `json:"at"`
-		Low   record.Slot   `json:"low"`
-		High  record.Slot   `json:"high"`
+		Shard base.ShardID `json:"shard"`
+		At    uint64       `json:"at"`
+		Low   record.Slot  `json:"low"`
+		High  record.Slot  `json:"high"`
 	}
 	checksumResponse struct {
 		Sum uint64 `json:"sum"`
@@ -61,7 +62,7 @@ type (
 
 // comparedShard is the part of [shard.Shard] that a Comparer uses.
 type comparedShard struct {
-	ID shard.ShardID
+	ID base.ShardID
 	shardState
 }
 
@@ -156,7 +157,7 @@ func (c *Comparer) compareShard(ctx context.Context, s comparedShard, last bool,
 		result.Err = errors.New("no replica responds")
 	}
 	slots := s.Claim()
-	if s.IsRetired() || errors.Is(result.Err, shard.ErrMoved) && !last {
+	if s.IsRetired() || errors.Is(result.Err, base.ErrMoved) && !last {
 		return true
 	}
 	if result.Err != nil {
@@ -246,7 +247,7 @@ func (c *Comparer) callReplica(
 			return context.Cause(ctx)
 		}
 		holds := func(r placement.Replica) bool { return r.Server == server }
-		if !errors.Is(err, shard.ErrNoReplica) || !slices.ContainsFunc(c.directory.Load().Placement.ReplicasOf(id), holds) {
+		if !errors.Is(err, base.ErrNoReplica) || !slices.ContainsFunc(c.directory.Load().Placement.ReplicasOf(id), holds) {
 			return err
 		}
 		if !pacing.SleepOn(ctx, c.clock, openingEvery) {

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
 	"vertebra/storage/record"
@@ -63,7 +64,7 @@ func TestCompareReplicas(t *testing.T) {
 					<-ctx.Done()
 					return checksumResponse{}, ctx.Err()
 				case time.Since(start) < c.opensAfter:
-					return checksumResponse{}, shard.ErrNoReplica
+					return checksumResponse{}, base.ErrNoReplica
 				case c.differsFrom != 0 && req.High >= c.differsFrom:
 					return checksumResponse{Sum: 1}, nil
 				}

@@ -12,8 +12,10 @@ import (
 	"github.com/hashicorp/raft"
 	"go.opentelemetry.io/otel/trace"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/membership"
 	"vertebra/cluster/placement"
+	"vertebra/cluster/rpc"
 	"vertebra/cluster/shard"
 	"vertebra/consensus/dial"
 	"vertebra/consensus/transport"
@@ -150,11 +152,11 @@ func (w *Connections) Call(ctx context.Context, server string, kind byte, body [
 
 // failoverOf returns the failover condition of an RPC, or nil if the caller must wait for the response.
 func failoverOf(kind byte) func() bool {
-	switch kind &^ shard.Timed {
-	case shard.CallProve, shard.CallVisible, shard.CallTurn, shard.CallView, shard.CallHintedView, shard.CallRead,
-		shard.CallSearch:
+	switch kind &^ rpc.Timed {
+	case rpc.CallProve, rpc.CallVisible, rpc.CallTurn, rpc.CallView, rpc.CallHintedView, rpc.CallRead,
+		rpc.CallSearch:
 		return anywhere
-	case shard.CallPropose, shard.CallProposeAll: // at a relay, whose caller finds the next leader
+	case rpc.CallPropose, rpc.CallProposeAll: // at a relay, whose caller finds the next leader
 		return anywhere
 	}
 	return nil
@@ -175,7 +177,7 @@ func (w *Connections) CallUnless(
 	if hop.On() {
 		hop.Call(kind, w.host.CentreOfServer(server))
 	}
-	resp, err := w.host.TimeCall(ctx, server, kind, func(kind byte) ([]byte, error) {
+	resp, err := rpc.TimeCall(ctx, server, kind, func(kind byte) ([]byte, error) {
 		if via := w.host.Relay(server); via != "" && isRelayable(kind) {
 			w.host.NoteDetour(ctx, server)
 			return w.relay(ctx, via, server, kind, body, elsewhere)
@@ -207,7 +209,7 @@ func (w *Connections) Spread(to raft.ServerID, v transport.VisibleIndex) error {
 }
 
 // Group implements shard.Peers.
-func (w *Connections) Group(id shard.ShardID) (*transport.Group, error) {
+func (w *Connections) Group(id base.ShardID) (*transport.Group, error) {
 	if w.Transport == nil {
 		return nil, nil
 	}

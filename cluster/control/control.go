@@ -6,8 +6,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/jobs"
 	"vertebra/cluster/placement"
+	"vertebra/cluster/requests"
 	"vertebra/cluster/shard"
 	"vertebra/storage/record"
 )
@@ -16,9 +18,10 @@ import (
 // the work that needs most of them: following the control group, admitting nodes and describing the cluster. No part
 // holds the Control, and each guards its own state.
 type Control struct {
-	Host  *shard.Host
-	Table *shard.Table
-	Jobs  *jobs.Supervisor
+	Host   *shard.Host
+	Table  *shard.Table
+	Router *requests.Router
+	Jobs   *jobs.Supervisor
 
 	// These parts execute operator commands.
 	Operator *Operator
@@ -50,20 +53,21 @@ type Control struct {
 
 // New creates a Control. The caller passes Connections and Directory to [shard.Host.SetCluster], and
 // then calls Connect.
-func New(h *shard.Host, t *shard.Table, all *jobs.Supervisor, c Config) *Control {
+func New(h *shard.Host, router *requests.Router, all *jobs.Supervisor, c Config) *Control {
+	t := router.Table
 	g := &Control{
-		Host: h, Table: t, Jobs: all,
-		config: c, records: recordStore{t}, checksums: replicaChecksums{h, t}, fatal: newFatalError(h.Log),
+		Host: h, Table: t, Router: router, Jobs: all,
+		config: c, records: recordStore{router}, checksums: replicaChecksums{h, t}, fatal: newFatalError(h.Log),
 	}
 	directory, peers, now := &g.Directory, &g.Connections, h.Clock.Now
-	visible := func(ctx context.Context, id shard.ShardID) (uint64, error) { return t.ShardByID(id).VisibleNow(ctx) }
+	visible := func(ctx context.Context, id base.ShardID) (uint64, error) { return t.ShardByID(id).VisibleNow(ctx) }
 	g.changed = directory.Watch()
 	g.Monitor = newMonitor(h, t, directory, peers, c.Stalled)
 	*peers = Connections{host: h, directory: directory, gossiping: make(chan struct{})}
 
 	g.startup = newStartup(h, directory, peers, c, g.fatal)
 	g.Versions = newVersions(g.records, directory, peers, h.Clock.Base, c.Knows, c.HoldVersion)
-	g.registration = newRegistration(t, directory, peers, g.startup, g.Versions, h.ReadLeases, g.fatal)
+	g.registration = newRegistration(router, directory, peers, g.startup, g.Versions, h.ReadLeases, g.fatal)
 
 	g.poller = newPoller(h, t, directory, peers, g.groups, c.Load)
 	g.steps = newStepRunner(h, t, c.Open)
@@ -147,7 +151,7 @@ func (g *Control) Wipe(ctx context.Context, keep ...record.Table) error {
 		if err != nil {
 			return err
 		} else if result.Conflict != nil { // it was frozen
-			return shard.ErrMoved
+			return base.ErrMoved
 		}
 	}
 	return nil

@@ -14,8 +14,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/placement"
-	"vertebra/cluster/shard"
 	"vertebra/cluster/versions"
 	"vertebra/storage"
 	"vertebra/storage/record"
@@ -41,7 +41,7 @@ type ClusterState struct {
 	ancestors    []Ancestor
 	holds        map[string]versionHold
 	finalised    int // the highest cluster version that the operator has permitted
-	pinned       map[shard.ShardID]pinnedLeader
+	pinned       map[base.ShardID]pinnedLeader
 	Stored       bool // the placement was read from the control group, not computed at bootstrap
 }
 
@@ -89,12 +89,12 @@ func (e *ClusterState) Node(id string) (placement.Node, bool) {
 }
 
 // Replicas returns a shard's replicas according to the placement.
-func (d *Directory) Replicas(id shard.ShardID) []placement.Replica {
+func (d *Directory) Replicas(id base.ShardID) []placement.Replica {
 	return d.Load().Placement.ReplicasOf(placement.ShardID(id))
 }
 
 // Leader returns the server ID of a shard's preferred leader, or "" if unknown.
-func (d *Directory) Leader(id shard.ShardID) string {
+func (d *Directory) Leader(id base.ShardID) string {
 	e := d.Load()
 	if of, known := e.Node(e.Placement.Leader(placement.ShardID(id))); known {
 		return of.Server().String()

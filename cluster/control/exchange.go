@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 
+	"vertebra/cluster/rpc"
 	"vertebra/cluster/shard"
 )
 
@@ -37,7 +38,7 @@ func (g *Control) fetchPayloads(ctx context.Context, t *PeriodicExchange) {
 			continue
 		}
 		wg.Go(func() {
-			if payload, err := g.Host.CallAt(ctx, server, shard.CallExchange, nil); err == nil {
+			if payload, err := g.Host.CallAt(ctx, server, rpc.CallExchange, nil); err == nil {
 				t.OnReceive(server, payload)
 			}
 		})

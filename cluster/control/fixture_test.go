@@ -3,8 +3,10 @@ package control
 import (
 	"context"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/membership"
 	"vertebra/cluster/placement"
+	"vertebra/cluster/requests"
 	"vertebra/cluster/shard"
 	"vertebra/storage/record"
 	"vertebra/storage/record/recordtest"
@@ -15,7 +17,7 @@ func unconnected() *Control {
 	h := shard.NewHost(context.Background(), shard.HostConfig{})
 	table := shard.NewTable(h)
 	table.InitRoutes(1)
-	return New(h, table, nil, Config{Load: func() membership.Load { return membership.Load{} }})
+	return New(h, requests.NewRouter(table), nil, Config{Load: func() membership.Load { return membership.Load{} }})
 }
 
 // threeVoters returns a directory in which n1, n2 and n3 are active and vote in shard 1.
@@ -38,12 +40,12 @@ type memoryGroup struct{ *recordtest.FakeShard }
 func (memoryGroup) AwaitControl(context.Context) error { return nil }
 
 func (g memoryGroup) Update(
-	_ context.Context, subject record.Subject, _ record.RequestID, rule shard.TxnFunc,
-) (shard.TxnResult, error) {
+	_ context.Context, subject record.Subject, _ record.RequestID, rule base.TxnFunc,
+) (base.TxnResult, error) {
 	m, err := rule(g)
 	if err != nil || m.IsZero() {
-		return shard.TxnResult{}, err
+		return base.TxnResult{}, err
 	}
 	m.Subject = subject
-	return shard.TxnResult{}, g.Apply(m)
+	return base.TxnResult{}, g.Apply(m)
 }

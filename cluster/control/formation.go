@@ -12,8 +12,10 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/membership"
 	"vertebra/cluster/placement"
+	"vertebra/cluster/rpc"
 	"vertebra/cluster/shard"
 	"vertebra/consensus/transport"
 )
@@ -289,7 +291,7 @@ func (s *startup) planInitial(formed formation) error {
 }
 
 // FirstServers returns the bootstrap configuration of a shard's raft group.
-func (g *Control) FirstServers(id shard.ShardID) (servers []raft.Server) {
+func (g *Control) FirstServers(id base.ShardID) (servers []raft.Server) {
 	for _, r := range g.startup.initial.ReplicasOf(placement.ShardID(id)) {
 		at := slices.IndexFunc(g.startup.formed.Founders, func(of placement.Node) bool { return of.Server() == r.Server })
 		servers = append(servers, raftServer(r, g.startup.formed.Founders[at]))
@@ -406,7 +408,7 @@ func (s *startup) isRemoved(of placement.Node) bool {
 
 // requestJoin asks a server to admit this node.
 func (s *startup) requestJoin(ctx context.Context, server string) (resp joinResponse, err error) {
-	err = s.host.CallJSON(ctx, server, shard.CallJoin, joinRequest{s.self(placement.Joining), s.config.Knows}, &resp)
+	err = s.host.CallJSON(ctx, server, rpc.CallJoin, joinRequest{s.self(placement.Joining), s.config.Knows}, &resp)
 	return resp, err
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/health"
 	"vertebra/cluster/jobs"
 	"vertebra/cluster/placement"
@@ -14,10 +15,10 @@ import (
 
 // groupsResponse is a node's report on its replicas.
 type groupsResponse struct {
-	Holding []shard.ShardID   `json:"holding"`
+	Holding []base.ShardID    `json:"holding"`
 	Leads   []placement.Group `json:"leads"`
 	// Origins holds the recent writes by data centre for each shard that the node leads.
-	Origins map[shard.ShardID]map[string]float64 `json:"origins,omitempty"`
+	Origins map[base.ShardID]map[string]float64 `json:"origins,omitempty"`
 	// Notices lists the node's problems.
 	Notices []placement.Problem `json:"notices,omitempty"`
 	// Claims holds all shards' slots if there has been a split or merge.
@@ -42,7 +43,7 @@ type groupsResponse struct {
 // back.
 func (g *Control) groups() (report groupsResponse) {
 	self, _ := placement.ParseServer(g.Host.Server)
-	report.Origins = map[shard.ShardID]map[string]float64{}
+	report.Origins = map[base.ShardID]map[string]float64{}
 	report.Notices, report.Health = g.config.Notices(), g.Monitor.report()
 	report.Locality, report.Copies = g.locality(), g.copies(self.Node)
 	report.Disk, report.Index = g.diskReport(), g.indexReport()

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/health"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
@@ -189,7 +190,7 @@ func (m *Monitor) withLocalView(s placement.Status) placement.Status {
 	}
 	for i, placed := range s.Shards {
 		behind := false
-		if local := m.table.ShardByID(shard.ShardID(placed.ID)); placed.Leader == "" && local != nil && !local.Follows("") {
+		if local := m.table.ShardByID(base.ShardID(placed.ID)); placed.Leader == "" && local != nil && !local.Follows("") {
 			leader, _ := placement.ParseServer(local.Leader())
 			s.Shards[i].Leader, behind = leader.Node, local.Serving() == nil
 		}

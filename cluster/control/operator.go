@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/placement"
-	"vertebra/cluster/shard"
 	"vertebra/storage/record"
 )
 
@@ -35,7 +35,7 @@ type Operator struct {
 	now       func() time.Time
 	alive     func(placement.Server) bool
 	// transfer makes a voter its shard's leader, as a version of the placement asks.
-	transfer func(context.Context, shard.ShardID, placement.Server, uint64) error
+	transfer func(context.Context, base.ShardID, placement.Server, uint64) error
 }
 
 func newOperator(
@@ -43,7 +43,7 @@ func newOperator(
 	directory *Directory,
 	now func() time.Time,
 	alive func(placement.Server) bool,
-	transfer func(context.Context, shard.ShardID, placement.Server, uint64) error,
+	transfer func(context.Context, base.ShardID, placement.Server, uint64) error,
 ) *Operator {
 	return &Operator{records: records, directory: directory, now: now, alive: alive, transfer: transfer}
 }
@@ -182,7 +182,7 @@ func (e *ClusterState) serverOf(id string) (placement.Server, error) {
 	}
 	of, known := e.Node(id)
 	if !known {
-		return placement.Server{}, fmt.Errorf("%w: %s", shard.ErrNoSuchNode, id)
+		return placement.Server{}, fmt.Errorf("%w: %s", base.ErrNoSuchNode, id)
 	}
 	return of.Server(), nil
 }

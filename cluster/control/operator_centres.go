@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/placement"
-	"vertebra/cluster/shard"
 	"vertebra/storage/record"
 )
 
@@ -75,7 +75,7 @@ func readRecord[T any](tx *stateTxn, key record.Key, decode func([]byte) (T, err
 	case err != nil:
 		tx.err = err
 	case !found:
-		tx.err = fmt.Errorf("%w: the cluster is still forming", shard.ErrUnavailable)
+		tx.err = fmt.Errorf("%w: the cluster is still forming", base.ErrUnavailable)
 	default:
 		tx.stored[key] = stored
 		tx.mutation.Reads = append(tx.mutation.Reads, record.Read{Key: key, Version: stored.Version})

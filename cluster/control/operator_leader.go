@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/placement"
-	"vertebra/cluster/shard"
 	"vertebra/storage/record"
 )
 
@@ -48,9 +48,9 @@ func (g *Control) applyPinned(key record.Key, body []byte) error {
 	g.Directory.update(func(e *ClusterState) {
 		e.pinned = maps.Clone(e.pinned)
 		if e.pinned == nil {
-			e.pinned = map[shard.ShardID]pinnedLeader{}
+			e.pinned = map[base.ShardID]pinnedLeader{}
 		}
-		e.pinned[shard.ShardID(id)] = pinned
+		e.pinned[base.ShardID(id)] = pinned
 	})
 	return nil
 }
@@ -89,7 +89,7 @@ func (o *Operator) transferTarget(e *ClusterState, of placement.ShardID, to stri
 	}
 	switch known, _ := e.Node(to); {
 	case known.State == placement.Lost || !o.alive(server):
-		return server, fmt.Errorf("%w, and nothing was changed: %s does not respond", shard.ErrStep, to)
+		return server, fmt.Errorf("%w, and nothing was changed: %s does not respond", base.ErrStep, to)
 	case known.State == placement.Draining: // the planner would take the leadership away again
 		return server, refuse("node %s is draining, and is given no leaders: add it first", to)
 	}
@@ -120,7 +120,7 @@ func (o *Operator) TransferLeader(ctx context.Context, of placement.ShardID, to 
 	if err != nil {
 		return err
 	}
-	if err := o.transfer(ctx, shard.ShardID(of), server, version); err != nil {
+	if err := o.transfer(ctx, base.ShardID(of), server, version); err != nil {
 		return fmt.Errorf("%s stays pinned for an hour, and will lead shard %d once it can: %w", to, of, err)
 	}
 	return nil

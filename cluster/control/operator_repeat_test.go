@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/membership"
 	"vertebra/cluster/placement"
-	"vertebra/cluster/shard"
 	"vertebra/storage/record"
 	"vertebra/storage/record/recordtest"
 )
@@ -17,8 +17,8 @@ import (
 type deposedGroup struct{ memoryGroup }
 
 func (g deposedGroup) Update(
-	ctx context.Context, subject record.Subject, request record.RequestID, run shard.TxnFunc,
-) (shard.TxnResult, error) {
+	ctx context.Context, subject record.Subject, request record.RequestID, run base.TxnFunc,
+) (base.TxnResult, error) {
 	repeatable := false
 	res, err := g.memoryGroup.Update(ctx, subject, request, func(v record.Reader) (record.Mutation, error) {
 		m, err := run(v)
@@ -29,7 +29,7 @@ func (g deposedGroup) Update(
 		return res, err
 	}
 	if !repeatable {
-		return res, shard.ErrOutcomeUnknown
+		return res, base.ErrOutcomeUnknown
 	}
 	return g.memoryGroup.Update(ctx, subject, request, run)
 }
@@ -65,7 +65,7 @@ func TestCommandsOutlastTheControlLeader(t *testing.T) {
 	}
 	group := deposedGroup{memoryGroup{recordtest.New(records...)}}
 	alive := func(placement.Server) bool { return true }
-	transfer := func(context.Context, shard.ShardID, placement.Server, uint64) error { return nil }
+	transfer := func(context.Context, base.ShardID, placement.Server, uint64) error { return nil }
 	o := newOperator(recordStore{group}, directory, time.Now, alive, transfer)
 	sizing := newSizing(recordStore{group}, directory, time.Now, nil, nil)
 	centres := newCentres(recordStore{group}, directory, time.Now)
@@ -84,7 +84,7 @@ func TestCommandsOutlastTheControlLeader(t *testing.T) {
 		}
 	}
 	// A second run would reject the move that the first has begun.
-	if _, err := o.MoveReplica(ctx, 1, "n3", ""); !errors.Is(err, shard.ErrOutcomeUnknown) {
+	if _, err := o.MoveReplica(ctx, 1, "n3", ""); !errors.Is(err, base.ErrOutcomeUnknown) {
 		t.Errorf("move: got %v, want an unknown outcome", err)
 	}
 }

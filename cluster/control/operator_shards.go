@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
 	"vertebra/storage/record"
@@ -18,7 +19,7 @@ type Sizing struct {
 	directory *Directory
 	now       func() time.Time
 	// visible returns a shard's current visible index.
-	visible   func(context.Context, shard.ShardID) (uint64, error)
+	visible   func(context.Context, base.ShardID) (uint64, error)
 	bootstrap func() BootstrapInfo
 }
 
@@ -26,7 +27,7 @@ func newSizing(
 	records recordStore,
 	directory *Directory,
 	now func() time.Time,
-	visible func(context.Context, shard.ShardID) (uint64, error),
+	visible func(context.Context, base.ShardID) (uint64, error),
 	bootstrap func() BootstrapInfo,
 ) *Sizing {
 	return &Sizing{records: records, directory: directory, now: now, visible: visible, bootstrap: bootstrap}
@@ -67,7 +68,7 @@ func (s *Sizing) SetAutoSplit(ctx context.Context, on bool) error {
 func (s *Sizing) setSettings(ctx context.Context, change func(*placement.Settings) error) error {
 	return s.records.repeatable().set(ctx, settingsKey(), func(old []byte) ([]byte, error) {
 		if old == nil {
-			return nil, fmt.Errorf("%w: the cluster has only just formed", shard.ErrUnavailable)
+			return nil, fmt.Errorf("%w: the cluster has only just formed", base.ErrUnavailable)
 		}
 		now, err := placement.DecodeSettings(old)
 		if err == nil {
@@ -120,7 +121,7 @@ func (s *Sizing) MergeShards(ctx context.Context, a, b placement.ShardID) (merge
 	}
 	var visible [2]uint64
 	for i, id := range []placement.ShardID{a, b} {
-		if visible[i], err = s.visible(ctx, shard.ShardID(id)); err != nil {
+		if visible[i], err = s.visible(ctx, base.ShardID(id)); err != nil {
 			return merge, err
 		}
 	}
@@ -161,7 +162,7 @@ func (s *Sizing) withMerge(
 // claimsIn lists the slots that a placement gives to its shards.
 func claimsIn(p placement.Placement) (claims []shard.Claim) {
 	for _, s := range p.Shards {
-		claims = append(claims, shard.Claim{Shard: shard.ShardID(s.ID), Generation: s.Generation, Low: record.Slot(s.Low), High: record.Slot(s.High)})
+		claims = append(claims, shard.Claim{Shard: base.ShardID(s.ID), Generation: s.Generation, Low: record.Slot(s.Low), High: record.Slot(s.High)})
 	}
 	return claims
 }
@@ -177,15 +178,15 @@ func shardsOf(claims []shard.Claim) (shards []placement.Shard) {
 }
 
 // Split returns the shard's pending split.
-func (d *Directory) Split(id shard.ShardID) shard.PlannedSplit {
+func (d *Directory) Split(id base.ShardID) shard.PlannedSplit {
 	now := d.Load().Placement
 	split, _ := now.SplitOf(placement.ShardID(id))
 	_, moving := now.MoveOf(placement.ShardID(id))
-	return shard.PlannedSplit{Generation: split.Generation, New: shard.ShardID(split.New), Moving: moving}
+	return shard.PlannedSplit{Generation: split.Generation, New: base.ShardID(split.New), Moving: moving}
 }
 
 // Merge returns the pending merge that will absorb the shard.
-func (d *Directory) Merge(id shard.ShardID) shard.PlannedMerge {
+func (d *Directory) Merge(id base.ShardID) shard.PlannedMerge {
 	now := d.Load().Placement
 	merge, pending := now.MergeOf(placement.ShardID(id))
 	if !pending || merge.Shard != placement.ShardID(id) {
@@ -194,5 +195,5 @@ func (d *Directory) Merge(id shard.ShardID) shard.PlannedMerge {
 	absorbed, _ := now.Shard(merge.Shard)
 	into, _ := now.Shard(merge.Into)
 	moving := slices.ContainsFunc(now.Moves, func(m placement.Move) bool { return m.Shard == merge.Shard || m.Shard == merge.Into })
-	return shard.PlannedMerge{Generation: absorbed.Generation, IntoGeneration: into.Generation, Into: shard.ShardID(merge.Into), Moving: moving}
+	return shard.PlannedMerge{Generation: absorbed.Generation, IntoGeneration: into.Generation, Into: base.ShardID(merge.Into), Moving: moving}
 }

@@ -5,9 +5,10 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"vertebra/cluster/base"
 	"vertebra/cluster/membership"
 	"vertebra/cluster/placement"
-	"vertebra/cluster/shard"
 )
 
 // A new replica takes the role of the one that it replaces.
@@ -51,7 +52,7 @@ func TestRemovingLastVoterIsRejected(t *testing.T) {
 // A command on a newly formed cluster gets a retryable error rather than a decoding error.
 func TestMissingPlacementIsRetryable(t *testing.T) {
 	t.Parallel()
-	if _, err := placementIn(nil); !errors.Is(err, shard.ErrUnavailable) {
+	if _, err := placementIn(nil); !errors.Is(err, base.ErrUnavailable) {
 		t.Error(err)
 	}
 }

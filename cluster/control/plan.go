@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
 	"vertebra/storage/record"
@@ -108,7 +109,7 @@ type planner struct {
 	log       *slog.Logger
 
 	// handedOver holds the time of each shard's last leadership transfer.
-	handedOver map[shard.ShardID]time.Time
+	handedOver map[base.ShardID]time.Time
 	// missed counts each node's consecutive missed polls.
 	missed map[placement.Server]int
 	// vacated holds, by node ID, when an operator's move from that node was last pending.
@@ -134,7 +135,7 @@ func newPlanner(
 		steps:      steps,
 		claims:     claims,
 		log:        log,
-		handedOver: map[shard.ShardID]time.Time{},
+		handedOver: map[base.ShardID]time.Time{},
 		missed:     map[placement.Server]int{},
 		vacated:    map[string]time.Time{},
 	}
@@ -268,7 +269,7 @@ func (p *planner) handOver(
 	var transfers errgroup.Group
 	transfers.SetLimit(maxHandOvers)
 	for _, g := range groups {
-		id := shard.ShardID(g.Shard)
+		id := base.ShardID(g.Shard)
 		to, wanted := now.HandOver(g, nodes)
 		wanted = wanted && slices.Contains(g.CaughtUp, to) && !health[to.Node].LacksLinkIn(g, nodes)
 		_, moving := now.MoveOf(g.Shard)
@@ -279,7 +280,7 @@ func (p *planner) handOver(
 		req := stepRequest{Shard: id, Kind: placement.HandOver, Server: to.String(), Version: now.Version}
 		transfers.Go(func() error {
 			err := p.steps.stepAt(ctx, g.Leader.String(), req)
-			if errors.Is(err, shard.ErrNotLeader) {
+			if errors.Is(err, base.ErrNotLeader) {
 				return nil // an operator's request or an election came first
 			}
 			return err

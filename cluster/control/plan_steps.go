@@ -6,8 +6,8 @@ import (
 	"slices"
 	"sync"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/placement"
-	"vertebra/cluster/shard"
 )
 
 // startSteps starts the next step of every move, and returns a function that waits for them all.
@@ -41,7 +41,7 @@ func (p *planner) runStep(
 	ctx context.Context, now placement.Placement, m placement.Move, g placement.Group, nodes []placement.Node,
 ) error {
 	step := m.Next(g, nodes)
-	request := stepRequest{Shard: shard.ShardID(m.Shard), Kind: step.Kind, Server: step.Server.String(), Index: g.Index}
+	request := stepRequest{Shard: base.ShardID(m.Shard), Kind: step.Kind, Server: step.Server.String(), Index: g.Index}
 	switch step.Kind {
 	case placement.AddLearner:
 		at := slices.IndexFunc(nodes, func(of placement.Node) bool { return of.Server() == step.Server })

@@ -10,6 +10,7 @@ import (
 
 	"vertebra/cluster/membership"
 	"vertebra/cluster/placement"
+	"vertebra/cluster/rpc"
 	"vertebra/cluster/shard"
 )
 
@@ -85,7 +86,7 @@ func (p *poller) pollNodes(ctx context.Context, nodes []placement.Node) []groups
 			wg.Go(func() {
 				ctx, cancel := context.WithTimeout(ctx, pollTimeout)
 				defer cancel()
-				if p.host.CallJSON(ctx, server, shard.CallGroups, struct{}{}, &polled[i]) != nil {
+				if p.host.CallJSON(ctx, server, rpc.CallGroups, struct{}{}, &polled[i]) != nil {
 					polled[i], nodes[i].Down = groupsResponse{}, true // the next round retries
 				}
 			})
@@ -116,7 +117,7 @@ func (p *poller) pollIndirectly(ctx context.Context, nodes []placement.Node, pol
 	for i, via := range relays {
 		wg.Go(func() {
 			var report groupsResponse
-			if p.peers.relayJSON(ctx, via, nodes[i].Server().String(), shard.CallGroups, &report) == nil {
+			if p.peers.relayJSON(ctx, via, nodes[i].Server().String(), rpc.CallGroups, &report) == nil {
 				polled[i], nodes[i].Down = report, false
 			}
 		})

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/placement"
-	"vertebra/cluster/shard"
 )
 
 // Preview returns the moves that a change would cause, or the error that would reject it. It modifies nothing and
@@ -99,7 +99,7 @@ func (g *Control) forecast(intent placement.Intent) (placement.Forecast, error) 
 		}
 		asked = append(asked, move)
 	case at < 0:
-		err = fmt.Errorf("%w: %s", shard.ErrNoSuchNode, intent.Node)
+		err = fmt.Errorf("%w: %s", base.ErrNoSuchNode, intent.Node)
 	case intent.Verb == "add":
 		nodes[at], err = g.Operator.added(nodes[at])
 	case intent.Verb == "drain":

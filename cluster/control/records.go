@@ -4,14 +4,14 @@ import (
 	"context"
 	"fmt"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/placement"
-	"vertebra/cluster/shard"
 	"vertebra/storage/record"
 )
 
-// transactor is the part of [shard.Table] that runs transactions on the control group.
+// transactor is the part of [requests.Router] that runs transactions on the control group.
 type transactor interface {
-	Update(context.Context, record.Subject, record.RequestID, shard.TxnFunc) (shard.TxnResult, error)
+	Update(context.Context, record.Subject, record.RequestID, base.TxnFunc) (base.TxnResult, error)
 	// AwaitControl waits until the directory reflects every acknowledged write.
 	AwaitControl(context.Context) error
 }
@@ -27,8 +27,8 @@ func (r recordStore) repeatable() recordStore { return recordStore{repeater(r)} 
 type repeater struct{ transactor }
 
 func (r repeater) Update(
-	ctx context.Context, subject record.Subject, request record.RequestID, run shard.TxnFunc,
-) (shard.TxnResult, error) {
+	ctx context.Context, subject record.Subject, request record.RequestID, run base.TxnFunc,
+) (base.TxnResult, error) {
 	return r.transactor.Update(ctx, subject, request, func(v record.Reader) (record.Mutation, error) {
 		m, err := run(v)
 		m.Repeatable = true
@@ -85,7 +85,7 @@ func (r recordStore) setPlacement(
 // retryable error.
 func placementIn(body []byte) (placement.Placement, error) {
 	if body == nil {
-		return placement.Placement{}, fmt.Errorf("%w: the cluster has only just formed", shard.ErrUnavailable)
+		return placement.Placement{}, fmt.Errorf("%w: the cluster has only just formed", base.ErrUnavailable)
 	}
 	return placement.DecodePlacement(body)
 }
@@ -101,7 +101,7 @@ func (r recordStore) setNode(
 func nodeChange(id string, change func(placement.Node) (placement.Node, error)) func(old []byte) ([]byte, error) {
 	return func(old []byte) ([]byte, error) {
 		if old == nil {
-			return nil, fmt.Errorf("%w: %s", shard.ErrNoSuchNode, id)
+			return nil, fmt.Errorf("%w: %s", base.ErrNoSuchNode, id)
 		}
 		was, err := placement.DecodeNode(old)
 		if err != nil {

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"time"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/membership"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
@@ -80,9 +81,9 @@ func MakeSoleNode(
 	}
 	now, failed := placement.DecodePlacement(places.Body)
 	err = errors.Join(err, failed)
-	bounds := map[shard.ShardID]*storage.Bounds{}
+	bounds := map[base.ShardID]*storage.Bounds{}
 	for _, s := range states {
-		bounds[shard.ShardID(s.ID())] = s.Bounds()
+		bounds[base.ShardID(s.ID())] = s.Bounds()
 	}
 	now = withShards(now, formed.Shards, bounds)
 	now.Splits = pendingSplits(states)
@@ -111,10 +112,10 @@ func withVotesIn(s placement.Settings, centre string) placement.Settings {
 // withShards returns the next version of a placement, with no replicas and no changes in progress. Its shards come from
 // the bounds of their states, since the stored placement may be ahead of or behind them. formed is the initial number
 // of data shards.
-func withShards(was placement.Placement, formed int, bounds map[shard.ShardID]*storage.Bounds) placement.Placement {
+func withShards(was placement.Placement, formed int, bounds map[base.ShardID]*storage.Bounds) placement.Placement {
 	next := placement.Placement{Version: was.Version + 1, Formed: was.Formed, Retired: was.Retired, NextMove: was.NextMove}
 	for _, s := range was.Shards {
-		if bounds[shard.ShardID(s.ID)] == nil {
+		if bounds[base.ShardID(s.ID)] == nil {
 			next.Retired = max(next.Retired, s.ID)
 		}
 	}

@@ -8,15 +8,16 @@ import (
 	"strconv"
 	"time"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/placement"
-	"vertebra/cluster/shard"
+	"vertebra/cluster/requests"
 	"vertebra/cluster/shard/leasepolicy"
 	"vertebra/storage/record"
 )
 
 // registration registers this node with the control group and detects its removal. Only planLoop's goroutine uses it.
 type registration struct {
-	table     *shard.Table
+	router    *requests.Router
 	directory *Directory
 	peers     *Connections
 	startup   *startup
@@ -28,7 +29,7 @@ type registration struct {
 }
 
 func newRegistration(
-	table *shard.Table,
+	router *requests.Router,
 	directory *Directory,
 	peers *Connections,
 	startup *startup,
@@ -37,14 +38,14 @@ func newRegistration(
 	fatal *fatalError,
 ) *registration {
 	return &registration{
-		table:     table,
+		router:    router,
 		directory: directory,
 		peers:     peers,
 		startup:   startup,
 		versions:  versions,
 		leases:    leases,
 		fatal:     fatal,
-		records:   recordStore{table},
+		records:   recordStore{router},
 	}
 }
 
@@ -60,13 +61,13 @@ func (r *registration) tryRegister(ctx context.Context) bool {
 func (r *registration) wasRemoved(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, planTimeout)
 	defer cancel()
-	return r.table.ShardByID(0).Follows("") && errors.Is(r.checkMembership(ctx), ErrRemoved)
+	return r.router.ShardByID(0).Follows("") && errors.Is(r.checkMembership(ctx), ErrRemoved)
 }
 
 // checkMembership returns ErrRemoved if this node has been removed, for example while it was down.
 func (r *registration) checkMembership(ctx context.Context) error {
 	key := nodeKey(r.startup.identity.Node)
-	v, err := r.table.View(ctx, key.Subject, shard.Freshness{}) // the local replica of a removed node is stale
+	v, err := r.router.View(ctx, key.Subject, base.Freshness{}) // the local replica of a removed node is stale
 	if err != nil {
 		return cmp.Or(r.checkAdmitted(ctx), err)
 	}
@@ -86,7 +87,7 @@ func (r *registration) checkMembership(ctx context.Context) error {
 		return err
 	}
 	if !r.directory.Load().Stored {
-		return shard.Retry(shard.ErrUnavailable, time.Second)
+		return base.Retry(base.ErrUnavailable, time.Second)
 	}
 	return nil
 }
@@ -95,7 +96,7 @@ func (r *registration) checkMembership(ctx context.Context) error {
 // the fallback for a node that knows no live member of the control group, such as one removed soon after joining. A
 // bootstrap node without a cluster ID skips it, because the peer might belong to another cluster and admit it.
 func (r *registration) checkAdmitted(ctx context.Context) error {
-	if len(r.table.ShardByID(0).RemoteReplicas()) > 0 || r.startup.formed.Cluster == 0 && len(r.startup.formed.Founders) > 0 {
+	if len(r.router.ShardByID(0).RemoteReplicas()) > 0 || r.startup.formed.Cluster == 0 && len(r.startup.formed.Founders) > 0 {
 		return nil
 	}
 	for _, server := range r.peers.Others() {

@@ -8,7 +8,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"vertebra/cluster/shard"
+	"vertebra/cluster/base"
+	"vertebra/cluster/rpc"
 	"vertebra/consensus/transport"
 	"vertebra/storage/record"
 )
@@ -17,7 +18,7 @@ import (
 // the caller's identity. Raft's messages are never relayed; leadership moves instead.
 func isRelayable(kind byte) bool {
 	switch kind {
-	case shard.CallVisible, shard.CallClock, shard.CallRelay, shard.CallSilence, shard.CallPromise, shard.CallHolders:
+	case rpc.CallVisible, rpc.CallClock, rpc.CallRelay, rpc.CallSilence, rpc.CallPromise, rpc.CallHolders:
 		return false
 	}
 	return true
@@ -29,15 +30,15 @@ func (w *Connections) relay(
 	ctx context.Context, via, server string, kind byte, body []byte, elsewhere func() bool,
 ) ([]byte, error) {
 	req := append(record.AppendBytes([]byte{kind}, server), body...)
-	resp, err := w.Transport.CallWithFailover(ctx, raft.ServerID(via), shard.CallRelay, req, elsewhere)
+	resp, err := w.Transport.CallWithFailover(ctx, raft.ServerID(via), rpc.CallRelay, req, elsewhere)
 	switch {
 	case errors.Is(err, transport.ErrTooLarge):
 		return nil, transport.ErrPeerDown
 	case err != nil:
 		return nil, err
-	case len(resp) > 0 && shard.RPCStatus(resp[0]) == shard.StatusOK:
+	case len(resp) > 0 && rpc.Status(resp[0]) == rpc.StatusOK:
 		return resp[1:], nil
-	case len(resp) > 0 && shard.RPCStatus(resp[0]) == shard.StatusUnavailable:
+	case len(resp) > 0 && rpc.Status(resp[0]) == rpc.StatusUnavailable:
 		return nil, transport.ErrPeerDown
 	}
 	return nil, transport.ErrPeerLost
@@ -46,19 +47,19 @@ func (w *Connections) relay(
 // handleRelay handles shard.CallRelay. It forwards over a direct link only, so a request cannot loop.
 func (w *Connections) handleRelay(ctx context.Context, req []byte) ([]byte, error) {
 	if len(req) == 0 || !isRelayable(req[0]) {
-		return nil, shard.ErrUnavailable
+		return nil, base.ErrUnavailable
 	}
 	d := record.Decoder{Rest: req[1:]}
 	server := raft.ServerID(d.Bytes())
 	if d.Bad {
-		return nil, shard.ErrUnavailable
+		return nil, base.ErrUnavailable
 	}
 	resp, err := w.Transport.CallWithFailover(ctx, server, req[0], d.Rest, failoverOf(req[0]))
 	switch {
 	case errors.Is(err, transport.ErrPeerDown), errors.Is(err, transport.ErrPeerBusy):
-		return nil, shard.ErrUnavailable
+		return nil, base.ErrUnavailable
 	case err != nil:
-		return nil, shard.ErrOutcomeUnknown
+		return nil, base.ErrOutcomeUnknown
 	}
 	return resp, nil
 }
@@ -69,8 +70,8 @@ func (w *Connections) relayJSON(ctx context.Context, via, server string, kind by
 	if err != nil {
 		return err
 	}
-	if len(resp) == 0 || shard.RPCStatus(resp[0]) != shard.StatusOK {
-		return fmt.Errorf("%w: %s", shard.ErrUnavailable, server)
+	if len(resp) == 0 || rpc.Status(resp[0]) != rpc.StatusOK {
+		return fmt.Errorf("%w: %s", base.ErrUnavailable, server)
 	}
 	return json.Unmarshal(resp[1:], into)
 }

@@ -11,9 +11,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/membership"
 	"vertebra/cluster/placement"
-	"vertebra/cluster/shard"
+	"vertebra/cluster/rpc"
 	"vertebra/consensus/transport"
 )
 
@@ -67,14 +68,14 @@ func (s *startup) loadRestoreShare() error {
 func (s *startup) serveRestored(config *transport.Config) {
 	others := config.OnCall
 	config.OnCall = func(ctx context.Context, from transport.Peer, kind byte, body []byte) ([]byte, error) {
-		if kind != shard.CallRestored {
+		if kind != rpc.CallRestored {
 			return others(ctx, from, kind, body)
 		}
 		resp := restoredResponse{Release: s.config.Version}
 		if s.restore != nil {
 			resp.Report = s.restore.report.Load()
 		}
-		return shard.EncodeResponse(json.Marshal(resp))
+		return rpc.EncodeResponse(json.Marshal(resp))
 	}
 }
 
@@ -144,7 +145,7 @@ func (a *restoreAgreement) survey(ctx context.Context) (peers []restoredPeer, un
 			peer.node = founderOf(members[at])
 			asking, cancel := context.WithTimeout(ctx, surveyTimeout)
 			server := peer.node.Server().String()
-			peer.err = s.host.CallJSON(asking, server, shard.CallRestored, struct{}{}, &peer.restoredResponse)
+			peer.err = s.host.CallJSON(asking, server, rpc.CallRestored, struct{}{}, &peer.restoredResponse)
 			cancel()
 		}
 		peers = append(peers, peer)
@@ -185,7 +186,7 @@ func (a *restoreAgreement) decide(peers []restoredPeer, unlisted []string) (*Fou
 func restoreObstacles(terms RestoreTerms, release string, peers []restoredPeer, unlisted []string) (reasons []string) {
 	const again = ": empty the data directories of the nodes that are wrong, and restore them with the options of the others"
 	var absent []string
-	holders := map[shard.ShardID]restoredPeer{}
+	holders := map[base.ShardID]restoredPeer{}
 	for _, peer := range peers {
 		add := func(format string, args ...any) {
 			reasons = append(reasons, peer.node.ID+" "+fmt.Sprintf(format, args...))

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
 	"vertebra/storage"
@@ -43,7 +44,7 @@ type RestoreShare struct {
 type RestoreReport struct {
 	Terms RestoreTerms `json:"terms"`
 	// Sums has a checksum for each of the node's shards, of the changes that the restore made after loading it.
-	Sums map[shard.ShardID]string `json:"sums"`
+	Sums map[base.ShardID]string `json:"sums"`
 	// Era is the first era that the archive did not use when the node read it.
 	Era uint64 `json:"era"`
 	// Founding is nil until the node knows that the cluster has formed.
@@ -75,7 +76,7 @@ const unknownIncarnation = "restoring"
 // PlanRestore places the shards of a backup on new nodes. v is a view of the backup's control group, and bounds has
 // every shard. The result depends only on the arguments, and has its Nodes, Placement, Settings and Shards set.
 func PlanRestore(
-	v *storage.View, nodes []placement.Node, bounds map[shard.ShardID]*storage.Bounds,
+	v *storage.View, nodes []placement.Node, bounds map[base.ShardID]*storage.Bounds,
 ) (share RestoreShare, err error) {
 	was, err := ReadState(v)
 	if err != nil {
@@ -98,7 +99,7 @@ func PlanRestore(
 	next.Replicas, next.Leaders = first.Replicas, first.Leaders
 	// A split is in the placement before its shard prepares it, so these include every split that a state has begun.
 	next.Splits = slices.DeleteFunc(slices.Clone(was.Placement.Splits), func(split placement.Split) bool {
-		b := bounds[shard.ShardID(split.Shard)]
+		b := bounds[base.ShardID(split.Shard)]
 		return b == nil || b.Generation != split.Generation
 	})
 	share.Placement, err = placement.EncodePlacement(next)
@@ -106,10 +107,10 @@ func PlanRestore(
 }
 
 // ShardsOf returns the shards that a node holds, the control group first.
-func (r *RestoreShare) ShardsOf(node string) (ids []shard.ShardID, err error) {
+func (r *RestoreShare) ShardsOf(node string) (ids []base.ShardID, err error) {
 	p, err := placement.DecodePlacement(r.Placement)
 	for _, replica := range p.ReplicasOn(placement.Server{Node: node, Incarnation: unknownIncarnation}) {
-		ids = append(ids, shard.ShardID(replica.Shard))
+		ids = append(ids, base.ShardID(replica.Shard))
 	}
 	return ids, err
 }
@@ -119,7 +120,7 @@ type FoundingChanges struct {
 	// Change is the mutation for the control group, which is the same on every node.
 	Change record.Mutation
 	// Servers has the raft configuration of each shard.
-	Servers map[shard.ShardID][]raft.Server
+	Servers map[base.ShardID][]raft.Server
 	// Notes holds the stable values to write to the node's data directory.
 	Notes map[string][]byte
 }
@@ -132,7 +133,7 @@ func (r *RestoreShare) Found(v *storage.View) (c FoundingChanges, err error) {
 		return c, err
 	}
 	members := ClusterState{Nodes: f.Nodes}
-	c.Servers = map[shard.ShardID][]raft.Server{}
+	c.Servers = map[base.ShardID][]raft.Server{}
 	for i := range p.Replicas {
 		replica := &p.Replicas[i]
 		node, known := members.Node(replica.Server.Node)
@@ -140,7 +141,7 @@ func (r *RestoreShare) Found(v *storage.View) (c FoundingChanges, err error) {
 			return c, fmt.Errorf("cluster: the restored cluster has formed without %s", replica.Server.Node)
 		}
 		replica.Server = node.Server()
-		id := shard.ShardID(replica.Shard)
+		id := base.ShardID(replica.Shard)
 		c.Servers[id] = append(c.Servers[id], raftServer(*replica, node))
 	}
 

@@ -7,13 +7,15 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/placement"
+	"vertebra/cluster/rpc"
 	"vertebra/cluster/shard"
 )
 
 // OpenRequest asks a node to open an empty replica of a shard for a move.
 type OpenRequest struct {
-	Shard shard.ShardID `json:"shard"`
+	Shard base.ShardID `json:"shard"`
 	// Version is the placement version that contains the move, and Move is its ID.
 	Version uint64 `json:"version"`
 	Move    uint64 `json:"move"`
@@ -22,7 +24,7 @@ type OpenRequest struct {
 // The messages of shard.CallStep, which runs a step of a move on the shard's leader.
 type (
 	stepRequest struct {
-		Shard   shard.ShardID      `json:"shard"`
+		Shard   base.ShardID       `json:"shard"`
 		Kind    placement.StepKind `json:"kind"`
 		Server  string             `json:"server"`
 		Address string             `json:"address,omitempty"`
@@ -53,7 +55,7 @@ func (x *stepRunner) openAt(ctx context.Context, server string, req OpenRequest)
 		return x.open(ctx, req)
 	}
 	var opened struct{}
-	return x.host.CallJSON(ctx, server, shard.CallOpen, req, &opened)
+	return x.host.CallJSON(ctx, server, rpc.CallOpen, req, &opened)
 }
 
 func (x *stepRunner) stepAt(ctx context.Context, server string, req stepRequest) (err error) {
@@ -61,10 +63,10 @@ func (x *stepRunner) stepAt(ctx context.Context, server string, req stepRequest)
 	if server == x.host.Server {
 		resp, err = x.step(ctx, req)
 	} else {
-		err = x.host.CallJSON(ctx, server, shard.CallStep, req, &resp)
+		err = x.host.CallJSON(ctx, server, rpc.CallStep, req, &resp)
 	}
 	if err == nil && resp.Failed != "" {
-		err = errors.Join(shard.ErrStep, errors.New(resp.Failed))
+		err = errors.Join(base.ErrStep, errors.New(resp.Failed))
 	}
 	return err
 }
@@ -73,11 +75,11 @@ func (x *stepRunner) stepAt(ctx context.Context, server string, req stepRequest)
 func (x *stepRunner) step(ctx context.Context, req stepRequest) (stepResponse, error) {
 	s := x.table.ShardByID(req.Shard)
 	if s == nil {
-		return stepResponse{}, shard.ErrPeerCodec
+		return stepResponse{}, rpc.ErrPeerCodec
 	}
 	r := s.LocalLeader()
 	if r == nil {
-		return stepResponse{}, shard.ErrNotLeader
+		return stepResponse{}, base.ErrNotLeader
 	}
 	var err error
 	switch {
@@ -88,7 +90,7 @@ func (x *stepRunner) step(ctx context.Context, req stepRequest) (stepResponse, e
 	default:
 		err = shard.ChangeMembers(ctx, r, req.Index, func(at uint64) error { return changeMember(ctx, r, req, at) })
 	}
-	if errors.Is(err, shard.ErrNotLeader) {
+	if errors.Is(err, base.ErrNotLeader) {
 		return stepResponse{}, err
 	}
 	if err != nil {
@@ -110,13 +112,13 @@ func changeMember(ctx context.Context, r *shard.Replica, req stepRequest, at uin
 		r.AsLeader.Gate.Withdraw(ctx, raft.ServerID(req.Server)) // or writes would wait for a server that receives no log
 		return r.Group().Membership.RemoveServer(ctx, req.Server, at)
 	}
-	return shard.ErrPeerCodec
+	return rpc.ErrPeerCodec
 }
 
 // transfer asks a shard's leader to hand over to a server, and returns once that server has confirmed its leadership and
 // cancelled the hand-overs that were planned before a version of the placement. It repeats a rejected request for
 // shard.LeaderTimeout, because the server may be about to catch up.
-func (x *stepRunner) transfer(ctx context.Context, id shard.ShardID, server placement.Server, version uint64) error {
+func (x *stepRunner) transfer(ctx context.Context, id base.ShardID, server placement.Server, version uint64) error {
 	s, to := x.table.ShardByID(id), server.String()
 	var rejection error
 	// ask returns nil if the leader is the server, and will remain so.
@@ -126,14 +128,14 @@ func (x *stepRunner) transfer(ctx context.Context, id shard.ShardID, server plac
 			req.Version = version
 		}
 		err := x.stepAt(ctx, leader, req)
-		if err != nil && !errors.Is(err, shard.ErrStep) {
-			return shard.ErrNotLeader
+		if err != nil && !errors.Is(err, base.ErrStep) {
+			return base.ErrNotLeader
 		}
 		if err == nil && leader == to {
 			return nil
 		}
 		rejection = err
-		return shard.ErrNotLeader // whatever happened, find out which server leads now
+		return base.ErrNotLeader // whatever happened, find out which server leads now
 	}
 	err := s.AtLeader(ctx,
 		func(r *shard.Replica) error {

@@ -8,6 +8,7 @@ import (
 
 	"vertebra/cluster/jobs"
 	"vertebra/cluster/placement"
+	"vertebra/cluster/requests"
 	"vertebra/cluster/shard"
 	"vertebra/cluster/versions"
 	"vertebra/storage"
@@ -25,8 +26,9 @@ func alone(t *testing.T) *Control {
 	h.Store = store
 	table := shard.NewTable(h)
 	table.InitRoutes(1)
-	all := jobs.New(table, h, jobs.Config{})
-	g := New(h, table, &all, Config{Knows: versions.Newest, Shards: 1, Notices: func() []placement.Problem { return nil }})
+	router := requests.NewRouter(table)
+	all := jobs.New(router, h, jobs.Config{})
+	g := New(h, router, &all, Config{Knows: versions.Newest, Shards: 1, Notices: func() []placement.Problem { return nil }})
 	h.SetCluster(&g.Connections, &g.Directory)
 	if err := g.Connect(t.Context(), placement.Server{Node: "n1", Incarnation: "a"}, true, nil); err != nil {
 		t.Fatal(err)
@@ -173,7 +175,7 @@ func TestDowngradeRacesWithLastUpgrade(t *testing.T) {
 	t.Parallel()
 	g := alone(t)
 	upgrade := lastOlder(t, g)
-	_, err := g.Table.Update(t.Context(), versionKey("n3").Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
+	_, err := g.Router.Update(t.Context(), versionKey("n3").Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
 		err = g.Versions.changeVersion(&m, v, "n3", versions.Oldest)
 		return m, errors.Join(err, upgrade())
 	})

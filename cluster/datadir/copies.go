@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/placement"
-	"vertebra/cluster/shard"
 	"vertebra/storage"
 )
 
@@ -34,7 +34,7 @@ const sameDivergence = time.Hour
 type divergence struct {
 	At time.Time `json:"at"`
 	// Shards maps each diverged shard to the log index that its replica had applied.
-	Shards map[shard.ShardID]uint64 `json:"shards"`
+	Shards map[base.ShardID]uint64 `json:"shards"`
 }
 
 // DivergedCopies returns a status problem for each copy of diverged replicas.
@@ -88,7 +88,7 @@ func (d *Dir) divergence(subdir string) (saved divergence) {
 }
 
 // KeepDiverged copies the store, unless the latest copy already has the replica's data.
-func (d *Dir) KeepDiverged(id shard.ShardID, applied uint64) error {
+func (d *Dir) KeepDiverged(id base.ShardID, applied uint64) error {
 	now := d.host.Clock.Base.Now()
 	saved := d.divergence(divergedDir)
 	before, again := saved.Shards[id]
@@ -103,7 +103,7 @@ func (d *Dir) KeepDiverged(id shard.ShardID, applied uint64) error {
 		if err := storage.SyncDirs(d.below, d.config.Dir); err != nil {
 			return err
 		}
-		saved = divergence{At: now, Shards: map[shard.ShardID]uint64{}}
+		saved = divergence{At: now, Shards: map[base.ShardID]uint64{}}
 	}
 	saved.Shards[id] = applied
 	raw, err := json.Marshal(saved)

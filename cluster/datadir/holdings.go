@@ -1,13 +1,13 @@
 package datadir
 
 import (
-	"vertebra/cluster/shard"
+	"vertebra/cluster/base"
 	"vertebra/consensus"
 )
 
 // Holdings is the durable list of the node's replicas. It is separate from the placement, whose local copy may lag
 // behind a request to open a replica.
-type Holdings map[shard.ShardID]Holding
+type Holdings map[base.ShardID]Holding
 
 // Holding records the origin and state of one replica.
 type Holding struct {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/shard"
 	"vertebra/consensus/condlock"
 	"vertebra/storage"
@@ -21,7 +22,7 @@ const unlimited = math.MaxUint64
 // expunged. A pass for a later erasure and such a copy never run at the same time. It is safe for concurrent use.
 type copies struct {
 	mu     condlock.Mutex
-	limits map[shard.ShardID]uint64
+	limits map[base.ShardID]uint64
 	// running is the worker's current round, or nil.
 	running *round
 }
@@ -33,7 +34,7 @@ type round struct {
 	ended  chan struct{}
 	// limit is the lowest limit of the copies at the start of the round, and limitedBy the shard of that copy.
 	limit     uint64
-	limitedBy shard.ShardID
+	limitedBy base.ShardID
 }
 
 // beginRound registers a round, whose context a copy may cancel. The caller must call endRound.
@@ -67,7 +68,7 @@ func (c *copies) endRound(r *round) {
 }
 
 // limit lowers a copy's limit, and waits until no pass exceeds it.
-func (c *copies) limit(ctx context.Context, id shard.ShardID, index uint64) error {
+func (c *copies) limit(ctx context.Context, id base.ShardID, index uint64) error {
 	c.mu.Lock()
 	c.limits[id] = min(c.limits[id], index)
 	r := c.running
@@ -97,7 +98,7 @@ func (c *copies) discardAbandoned(store *storage.Store) error {
 }
 
 // BeginCopy implements shard.Expunger.
-func (w *Worker) BeginCopy(id shard.ShardID) (end func()) {
+func (w *Worker) BeginCopy(id base.ShardID) (end func()) {
 	c := &w.copies
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -110,7 +111,7 @@ func (w *Worker) BeginCopy(id shard.ShardID) (end func()) {
 }
 
 // AdmitLayers implements shard.Expunger. The store lowers its own record afterwards, when it begins the import.
-func (w *Worker) AdmitLayers(ctx context.Context, id shard.ShardID, expunged uint64) error {
+func (w *Worker) AdmitLayers(ctx context.Context, id base.ShardID, expunged uint64) error {
 	if err := w.copies.limit(ctx, id, expunged); err != nil {
 		return err
 	}
@@ -134,7 +135,7 @@ func (w *Worker) AdmitLayers(ctx context.Context, id shard.ShardID, expunged uin
 func (w *Worker) update(ctx context.Context, change func(record.ExpungeProgress) (record.ExpungeProgress, bool)) error {
 	ctx, cancel := context.WithTimeout(ctx, controlTimeout)
 	defer cancel()
-	_, err := w.table.Update(ctx, w.key.Subject, record.RequestID{}, func(r record.Reader) (record.Mutation, error) {
+	_, err := w.router.Update(ctx, w.key.Subject, record.RequestID{}, func(r record.Reader) (record.Mutation, error) {
 		var stored record.ExpungeProgress
 		old, _, err := r.Get(w.key)
 		if err := errors.Join(err, readJSON(r, w.key, &stored)); err != nil {

@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"vertebra/cluster/shard"
+	"vertebra/cluster/base"
 )
 
 // A copy whose source has expunged up to erasure 5 waits for the end of any round that may claim more.
@@ -19,7 +19,7 @@ func TestACopyEndsAPassForLaterErasures(t *testing.T) {
 		"a round that has not chosen": {unlimited, true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			w := &Worker{copies: copies{limits: map[shard.ShardID]uint64{}}}
+			w := &Worker{copies: copies{limits: map[base.ShardID]uint64{}}}
 			ctx, running := w.copies.beginRound(t.Context())
 			w.copies.choose(running, c.index)
 			ending := time.AfterFunc(time.Minute, func() { w.copies.endRound(running) })

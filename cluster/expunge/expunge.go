@@ -8,6 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"vertebra/cluster/base"
+	"vertebra/cluster/requests"
 	"vertebra/cluster/shard"
 	"vertebra/consensus/pacing"
 	"vertebra/storage"
@@ -25,9 +27,9 @@ const (
 
 // Worker runs the passes of one node, on one goroutine, and is its [shard.Expunger].
 type Worker struct {
-	table *shard.Table
-	host  *shard.Host
-	key   record.Key
+	router *requests.Router
+	host   *shard.Host
+	key    record.Key
 	// hasCopies reports whether the node keeps copies of its store.
 	hasCopies func() (bool, error)
 	copies    copies
@@ -45,10 +47,10 @@ type batch struct {
 }
 
 // New returns the worker of the node with the given ID. hasCopies reports whether the node keeps copies of its store.
-func New(table *shard.Table, node string, hasCopies func() (bool, error)) *Worker {
+func New(router *requests.Router, node string, hasCopies func() (bool, error)) *Worker {
 	return &Worker{
-		table: table, host: table.Host, key: record.ExpungeProgressKey(node), hasCopies: hasCopies,
-		copies: copies{limits: map[shard.ShardID]uint64{}},
+		router: router, host: router.Host, key: record.ExpungeProgressKey(node), hasCopies: hasCopies,
+		copies: copies{limits: map[base.ShardID]uint64{}},
 	}
 }
 
@@ -91,13 +93,13 @@ func (w *Worker) sleep(ctx context.Context, d time.Duration) bool {
 
 // nextBatch reads the node's progress from its replica of the control group, and returns the erasures that are due.
 func (w *Worker) nextBatch(ctx context.Context) (batch, error) {
-	control := w.table.ShardByID(0).Serving()
+	control := w.router.ShardByID(0).Serving()
 	if control == nil {
 		return batch{}, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, controlTimeout)
 	defer cancel()
-	view, err := control.View(ctx)
+	view, err := requests.LocalView(ctx, control)
 	if err != nil {
 		return batch{}, err
 	}
@@ -142,7 +144,7 @@ func (w *Worker) checkProgress(ctx context.Context) (storage.RewriteProgress, er
 	}
 	// A pass that left no record in the store, as in release 0.6, may have overlooked the copies.
 	overlooked := hasCopies && last.ID == 0
-	replayed := slices.ContainsFunc(w.table.Shards(), func(s *shard.Shard) bool { return w.hasReplayedLog(s.Local()) })
+	replayed := slices.ContainsFunc(w.router.Shards(), func(s *shard.Shard) bool { return w.hasReplayedLog(s.Local()) })
 	if w.progress.Server == w.host.Server && !overlooked && !replayed {
 		return last, nil
 	}

@@ -20,7 +20,7 @@ func (w *Worker) prepare(ctx context.Context, due batch, marks map[*shard.Replic
 	if w.host.Disk.IsReadOnly() {
 		return "disk space"
 	}
-	for _, s := range w.table.Shards() {
+	for _, s := range w.router.Shards() {
 		r := s.Local()
 		if r == nil || marks[r] == prepared {
 			continue

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"vertebra/cluster/background"
+	"vertebra/cluster/base"
 	"vertebra/cluster/shard"
 	"vertebra/cluster/versions"
 	"vertebra/storage"
@@ -27,7 +28,7 @@ type Backfill struct {
 	// TxnFor returns the transaction that a record needs, or false if it needs none. The transaction may be on any
 	// subject and must be idempotent. The backfills of a table share one scan: TxnFor may see a record from before the
 	// transactions of the backfills that precede it, but its own transaction runs after theirs.
-	TxnFor func(record.Record) (shard.BatchTxn, bool)
+	TxnFor func(record.Record) (base.BatchTxn, bool)
 }
 
 // CheckBackfills rejects a backfill whose cluster version this release can never reach.
@@ -136,7 +137,7 @@ func (j *jobs) backfillTable(ctx context.Context, table record.Table, backfills 
 
 // backfillSome reads the next batch of records, and runs the transactions of each backfill in turn.
 func (j *jobs) backfillSome(ctx context.Context, scan *tableScan) error {
-	txns := make([][]shard.BatchTxn, len(scan.running))
+	txns := make([][]base.BatchTxn, len(scan.running))
 	looked, next, err := j.walk(ctx, scan.table, scan.next, scan.high, func(_ *storage.View, found record.Record) error {
 		slot := found.Key.Slot()
 		for i, b := range scan.running {
@@ -173,7 +174,7 @@ func (j *jobs) backfillSome(ctx context.Context, scan *tableScan) error {
 }
 
 // runInBatches runs transactions, and stops after the first batch in which one fails.
-func (j *jobs) runInBatches(ctx context.Context, txns []shard.BatchTxn) error {
+func (j *jobs) runInBatches(ctx context.Context, txns []base.BatchTxn) error {
 	for batch := range slices.Chunk(txns, reindexAtOnce) {
 		var err error
 		for _, result := range j.all.UpdateAll(ctx, batch) {
@@ -199,7 +200,7 @@ const (
 func (a *Supervisor) Backfilled(ctx context.Context, name string) (bool, error) {
 	for _, s := range a.Shards()[1:] {
 		key := markerKey(s.Claim(), backfillNotes+name)
-		view, err := a.View(ctx, key.Subject, shard.Freshness{})
+		view, err := a.View(ctx, key.Subject, base.Freshness{})
 		if err != nil {
 			return false, err
 		}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"vertebra/cluster/requests"
 	"vertebra/storage/record"
 )
 
@@ -107,7 +108,7 @@ func (j *jobs) countQueued(ctx context.Context, items map[string]int64) error {
 	if j.queuesEmpty() {
 		return nil
 	}
-	view, err := j.Replica.View(ctx)
+	view, err := requests.LocalView(ctx, j.Replica)
 	if err != nil {
 		return err
 	}

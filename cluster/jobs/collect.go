@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"vertebra/cluster/background"
+	"vertebra/cluster/base"
 	"vertebra/cluster/shard"
 	"vertebra/consensus/pacing"
 	"vertebra/storage/record"
@@ -67,7 +68,7 @@ func (c *collector) floor(now time.Time, visible, everywhere, changes uint64) ui
 
 // CollectLoop collects old versions in the shards that this node leads, until ctx is done.
 func (a *Supervisor) CollectLoop(ctx context.Context) {
-	collectors := map[shard.ShardID]*collector{}
+	collectors := map[base.ShardID]*collector{}
 	for pacing.SleepOn(ctx, a.Host.Clock.Base, collectEvery) {
 		for _, s := range a.Shards() {
 			r := s.Local()

@@ -11,13 +11,14 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
 	"vertebra/storage/record"
 )
 
 // passedKey is the key of the control group's record of the members that a shard's collection has passed.
-func passedKey(id shard.ShardID) record.Key {
+func passedKey(id base.ShardID) record.Key {
 	return record.Key{Subject: record.Subject(fmt.Sprint(record.ControlPrefix, "passed-members/", id)), Table: record.Settings}
 }
 
@@ -42,9 +43,9 @@ func (a *Supervisor) collectionLimit(ctx context.Context, r *shard.Replica, sinc
 
 // passedMembers reads the members that a shard's collection has passed. The local copy suffices: an outdated list only
 // makes one round wait for a member, or ask it again.
-func (a *Supervisor) passedMembers(ctx context.Context, id shard.ShardID) (passed []raft.ServerID, err error) {
+func (a *Supervisor) passedMembers(ctx context.Context, id base.ShardID) (passed []raft.ServerID, err error) {
 	key := passedKey(id)
-	view, err := a.View(ctx, key.Subject, shard.Freshness{Level: shard.Positioned})
+	view, err := a.View(ctx, key.Subject, base.Freshness{Level: base.Positioned})
 	if err != nil {
 		return nil, err
 	}
@@ -60,7 +61,7 @@ func (a *Supervisor) passedMembers(ctx context.Context, id shard.ShardID) (passe
 }
 
 // setPassedMembers replaces the list of the members that a shard's collection has passed.
-func (a *Supervisor) setPassedMembers(ctx context.Context, id shard.ShardID, passed []raft.ServerID) error {
+func (a *Supervisor) setPassedMembers(ctx context.Context, id base.ShardID, passed []raft.ServerID) error {
 	key := passedKey(id)
 	body, err := json.Marshal(passed)
 	if err != nil {

@@ -1,7 +1,7 @@
 package jobs
 
 import (
-	"vertebra/cluster/shard"
+	"vertebra/cluster/base"
 	"vertebra/storage"
 	"vertebra/storage/record"
 )
@@ -12,15 +12,15 @@ func CompressionBackfill() Backfill {
 	return Backfill{
 		Name:  "compression",
 		Table: record.Demographics,
-		TxnFor: func(patient record.Record) (shard.BatchTxn, bool) {
-			return shard.BatchTxn{Subject: patient.Key.Subject, Rule: compressRecords(patient.Key.Subject)}, true
+		TxnFor: func(patient record.Record) (base.BatchTxn, bool) {
+			return base.BatchTxn{Subject: patient.Key.Subject, Rule: compressRecords(patient.Key.Subject)}, true
 		},
 	}
 }
 
 // compressRecords returns the transaction that rewrites a subject's records in compressed form. Their versions, times
 // and search documents stay the same.
-func compressRecords(subject record.Subject) shard.TxnFunc {
+func compressRecords(subject record.Subject) base.TxnFunc {
 	return func(v record.Reader) (m record.Mutation, _ error) {
 		state, local := stateOf(v)
 		if !local {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"vertebra/cluster/background"
+	"vertebra/cluster/requests"
 	"vertebra/cluster/shard"
 	"vertebra/index"
 	"vertebra/storage"
@@ -49,10 +50,10 @@ func (j *jobs) claim() shard.Claim { return shard.ClaimOf(j.Replica.ID, j.Replic
 // isFrozen reports whether the shard is frozen for a merge, after which the surviving shard takes over its jobs.
 func (j *jobs) isFrozen() bool { return j.Replica.State.Bounds().MergeTarget != 0 }
 
-// Supervisor manages the jobs of all shards on a node. It embeds the routing table because a timer or event may affect
+// Supervisor manages the jobs of all shards on a node. It embeds the router because a timer or event may affect
 // subjects in any shard.
 type Supervisor struct {
-	*shard.Table
+	*requests.Router
 	config Config
 	timers timerMetrics
 	Outbox outboxMetrics
@@ -76,10 +77,10 @@ type Config struct {
 }
 
 // New creates the job manager for a node.
-func New(table *shard.Table, host *shard.Host, config Config) Supervisor {
+func New(router *requests.Router, host *shard.Host, config Config) Supervisor {
 	return Supervisor{
-		Table: table, config: config, timers: newTimerMetrics(), Outbox: newOutboxMetrics(),
-		Backlogs: newBacklogs(table, host, config),
+		Router: router, config: config, timers: newTimerMetrics(), Outbox: newOutboxMetrics(),
+		Backlogs: newBacklogs(router.Table, host, config),
 	}
 }
 

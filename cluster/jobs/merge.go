@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"vertebra/cluster/faultpoint"
+	"vertebra/cluster/requests"
 	"vertebra/cluster/shard"
 	"vertebra/consensus/pacing"
 	"vertebra/storage"
@@ -111,7 +112,7 @@ func (j *jobs) mayMerge(ctx context.Context, other *jobs) error {
 		return unfinished
 	}
 	for _, of := range []*jobs{j, other} {
-		view, err := of.Replica.View(ctx)
+		view, err := requests.LocalView(ctx, of.Replica)
 		if err != nil {
 			return err
 		}

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"vertebra/cluster/shard"
+	"vertebra/cluster/base"
 	"vertebra/storage"
 	"vertebra/storage/record"
 )
@@ -50,15 +50,15 @@ var ErrNoneDeliverable = errors.New("cluster: none deliverable")
 
 // EventID identifies an event by its shard, its log entry and its position in that entry.
 type EventID struct {
-	Shard   shard.ShardID `json:"shard"`
-	Index   uint64        `json:"index"`
-	Ordinal int           `json:"ordinal"`
+	Shard   base.ShardID `json:"shard"`
+	Index   uint64       `json:"index"`
+	Ordinal int          `json:"ordinal"`
 }
 
 // origin returns the event's original ID, which differs if the event came from an absorbed shard.
 func (e EventID) origin() EventID {
 	if from, ordinal := storage.EventOrigin(e.Ordinal); from != 0 {
-		e.Shard, e.Ordinal = shard.ShardID(from), ordinal
+		e.Shard, e.Ordinal = base.ShardID(from), ordinal
 	}
 	return e
 }
@@ -145,7 +145,7 @@ const (
 // outbox is a replica's in-memory outbox state. Events and queues are in the store.
 type outbox struct {
 	nudged chan struct{} // capacity 1
-	drains shard.Waiters
+	drains waiters
 	// delivered counts the deliveries that were completed or queued.
 	delivered workCounter
 	// behind is the age of the oldest undelivered event, in microseconds.
@@ -180,11 +180,11 @@ func (j *jobs) outboxLoop() {
 			(&OutboxRun{Jobs: j, term: term}).loop(j.Replica.Ctx)
 			continue
 		}
-		j.outbox.drains.Release(j.outbox.drains.Pending(), shard.ErrNotLeader)
+		j.outbox.drains.Release(j.outbox.drains.Pending(), base.ErrNotLeader)
 		select {
 		case <-j.outbox.nudged:
 		case <-j.Replica.Ctx.Done():
 		}
 	}
-	j.outbox.drains.Release(j.outbox.drains.Pending(), shard.ErrNotLeader)
+	j.outbox.drains.Release(j.outbox.drains.Pending(), base.ErrNotLeader)
 }

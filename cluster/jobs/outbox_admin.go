@@ -11,6 +11,9 @@ import (
 	"strings"
 	"time"
 
+	"vertebra/cluster/base"
+	"vertebra/cluster/requests"
+	"vertebra/cluster/rpc"
 	"vertebra/cluster/shard"
 	"vertebra/consensus/pacing"
 	"vertebra/storage"
@@ -35,8 +38,8 @@ var ErrNoDeadLetter = errors.New("cluster: no such dead letter")
 
 // OutboxRequest is an administrative request to a shard's leader. By default it lists dead letters.
 type OutboxRequest struct {
-	Shard shard.ShardID `json:"shard"`
-	Limit int           `json:"limit,omitempty"`
+	Shard base.ShardID `json:"shard"`
+	Limit int          `json:"limit,omitempty"`
 	// Replay, if set, is a target to which events are resent, starting at the time Since.
 	Replay string `json:"replay,omitempty"`
 	Since  int64  `json:"since,omitempty"`
@@ -90,7 +93,7 @@ func (a *Supervisor) listDeadLetters(ctx context.Context, limit int) (all []Dead
 			return nil, err
 		}
 		if resp.Generation != s.Claim().Generation {
-			return nil, shard.ErrMoved
+			return nil, base.ErrMoved
 		}
 		all = append(all, resp.Letters...)
 	}
@@ -117,7 +120,7 @@ func (a *Supervisor) ReplayPart(ctx context.Context, to record.Subject, since ti
 	shards := a.Shards()
 	at := slices.IndexFunc(shards, func(s *shard.Shard) bool { return s.ID == behind.Shard })
 	if at < 0 && a.Claims() != nil {
-		return 0, nil, fmt.Errorf("shard %d was merged meanwhile, so the replay has to begin again: %w", behind.Shard, shard.ErrMoved)
+		return 0, nil, fmt.Errorf("shard %d was merged meanwhile, so the replay has to begin again: %w", behind.Shard, base.ErrMoved)
 	} else if at < 0 {
 		return 0, nil, nil
 	}
@@ -155,7 +158,7 @@ func (a *Supervisor) Resend(ctx context.Context, id string) error {
 		return err
 	}
 	// The new target may be in another shard. The letter is deleted last, so that a failure in between cannot lose it.
-	_, err = a.ShardOf(d.To).Update(ctx, d.To, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
+	_, err = a.UpdateIn(ctx, a.ShardOf(d.To), d.To, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
 		return a.enqueueLetter(v, d.To, name, d)
 	})
 	if err != nil {
@@ -202,7 +205,7 @@ func (a *Supervisor) changeDeadLetter(
 	if err != nil {
 		return err
 	}
-	_, err = s.Update(ctx, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
+	_, err = a.UpdateIn(ctx, s, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
 		letter, found, err := v.Get(key)
 		if err != nil {
 			return record.Mutation{}, err
@@ -218,7 +221,7 @@ func (a *Supervisor) changeDeadLetter(
 }
 
 // ReadDeadLetter decodes a record of record.DeadLetters in a shard.
-func ReadDeadLetter(id shard.ShardID, found record.Record) (letter DeadLetter, err error) {
+func ReadDeadLetter(id base.ShardID, found record.Record) (letter DeadLetter, err error) {
 	if err := json.Unmarshal(found.Body, &letter); err != nil {
 		return letter, fmt.Errorf("%w: dead letter: %w", storage.ErrCorrupt, err)
 	}
@@ -227,7 +230,7 @@ func ReadDeadLetter(id shard.ShardID, found record.Record) (letter DeadLetter, e
 }
 
 // DeadLetterID returns the ID by which operators refer to a dead letter.
-func DeadLetterID(id shard.ShardID, key record.Key) string {
+func DeadLetterID(id base.ShardID, key record.Key) string {
 	return fmt.Sprintf("%d-%s-%s", id, base64.RawURLEncoding.EncodeToString([]byte(key.Subject)), base64.RawURLEncoding.EncodeToString([]byte(key.Rest)))
 }
 
@@ -245,7 +248,7 @@ func (a *Supervisor) parseDeadLetterID(id string) (*shard.Shard, record.Key, err
 		rest, err2 := base64.RawURLEncoding.Strict().DecodeString(parts[1][i+1:])
 		key := record.Key{Subject: record.Subject(subject), Table: record.DeadLetters, Rest: string(rest)}
 		s := a.ShardOf(key.Subject) // may have changed through a split or merge since the listing
-		if err1 == nil && err2 == nil && (s.ID == shard.ShardID(number) || s.Claim().Generation > 0) {
+		if err1 == nil && err2 == nil && (s.ID == base.ShardID(number) || s.Claim().Generation > 0) {
 			return s, key, nil
 		}
 	}
@@ -261,12 +264,12 @@ func callOutbox(ctx context.Context, s *shard.Shard, q OutboxRequest) (resp Outb
 		},
 		func(leader string) error {
 			resp = OutboxResponse{}
-			if err := s.Host.CallJSON(ctx, leader, shard.CallOutbox, q, &resp); err != nil {
+			if err := s.Host.CallJSON(ctx, leader, rpc.CallOutbox, q, &resp); err != nil {
 				s.SetLeaderHint("")
-				return shard.ErrNotLeader
+				return base.ErrNotLeader
 			}
 			if resp.NotLeading {
-				return shard.ErrNotLeader
+				return base.ErrNotLeader
 			}
 			return nil
 		})
@@ -277,7 +280,7 @@ func callOutbox(ctx context.Context, s *shard.Shard, q OutboxRequest) (resp Outb
 func (a *Supervisor) HandleOutbox(ctx context.Context, q OutboxRequest) (OutboxResponse, error) {
 	s := a.ShardByID(q.Shard)
 	if s == nil {
-		return OutboxResponse{}, shard.ErrPeerCodec
+		return OutboxResponse{}, rpc.ErrPeerCodec
 	}
 	r := s.LocalLeader()
 	if r == nil {
@@ -329,7 +332,7 @@ func (j *jobs) replay(ctx context.Context, to record.Subject, since int64, at Ev
 	}
 	run, began := &OutboxRun{Jobs: j, replays: true}, j.Replica.Clock.Base.Now()
 	for {
-		view, err := j.Replica.View(ctx)
+		view, err := requests.LocalView(ctx, j.Replica)
 		if err != nil {
 			return replayed, nil, err
 		}

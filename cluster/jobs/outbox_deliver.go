@@ -8,13 +8,14 @@ import (
 	"sync"
 	"time"
 
-	"vertebra/cluster/shard"
+	"vertebra/cluster/base"
+	"vertebra/cluster/requests"
 	"vertebra/storage/record"
 )
 
 // markKey returns the key of a target's high-water mark for one shard's events. Deliveries arrive in log order, so one
 // position is enough for deduplication.
-func markKey(to record.Subject, of shard.ShardID) record.Key {
+func markKey(to record.Subject, of base.ShardID) record.Key {
 	return record.Key{Subject: to, Table: record.OutboxMarks, Rest: string(binary.BigEndian.AppendUint16(nil, uint16(of)))}
 }
 
@@ -33,9 +34,9 @@ func (j *jobs) withhold(ctx context.Context, deliveries []Delivery, reads *recen
 	}
 	ctx, cancel := context.WithTimeout(ctx, DeliveryTimeout)
 	defer cancel()
-	var fresh shard.Freshness
+	var fresh base.Freshness
 	get := func(key record.Key) (record.Record, error) {
-		if found, ok := reads.Load(key); ok && fresh.Level == shard.Bounded {
+		if found, ok := reads.Load(key); ok && fresh.Level == base.Bounded {
 			return found.(record.Record), nil
 		}
 		view, err := j.all.View(ctx, key.Subject, fresh)
@@ -51,9 +52,9 @@ func (j *jobs) withhold(ctx context.Context, deliveries []Delivery, reads *recen
 		return found, err
 	}
 	for _, d := range deliveries {
-		fresh = shard.Recent(withheldAge)
+		fresh = base.Recent(withheldAge)
 		if d.NeedsCheck {
-			fresh = shard.Freshness{}
+			fresh = base.Freshness{}
 		}
 		gone, err := withheld(d, get)
 		if err != nil {
@@ -105,8 +106,8 @@ func (j *jobs) deliverBatch(ctx context.Context, to record.Subject, deliveries [
 }
 
 // updateTarget runs a transaction on a target. Deliveries from different shards do not conflict, so it is concurrent.
-func (j *jobs) updateTarget(ctx context.Context, to record.Subject, rule shard.TxnFunc) error {
-	d := shard.Txn{Shard: j.all.ShardOf(to), Subject: to, Rule: rule, Concurrent: true}
+func (j *jobs) updateTarget(ctx context.Context, to record.Subject, rule base.TxnFunc) error {
+	d := requests.Txn{Router: j.all.Router, Shard: j.all.ShardOf(to), Subject: to, Rule: rule, Concurrent: true}
 	_, err := d.Run(ctx)
 	return err
 }

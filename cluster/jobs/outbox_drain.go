@@ -3,6 +3,8 @@ package jobs
 import (
 	"context"
 
+	"vertebra/cluster/base"
+	"vertebra/cluster/rpc"
 	"vertebra/cluster/shard"
 )
 
@@ -18,7 +20,7 @@ func (a *Supervisor) WaitDelivered(ctx context.Context) error {
 			return err
 		}
 	}
-	return shard.Retry(shard.ErrOverloaded, maxOutboxBackoff)
+	return base.Retry(base.ErrOverloaded, maxOutboxBackoff)
 }
 
 // drainOutboxes drains every shard's outbox and reports whether any had work.
@@ -27,7 +29,7 @@ func (a *Supervisor) drainOutboxes(ctx context.Context) (delivered bool, err err
 		return false, nil
 	}
 	return a.ForEachShard(func(s *shard.Shard) (bool, error) {
-		return drainAt(ctx, s, shard.CallDeliver, nil, func(j *jobs) (bool, error) { return j.drainOutbox(ctx) })
+		return drainAt(ctx, s, rpc.CallDeliver, nil, func(j *jobs) (bool, error) { return j.drainOutbox(ctx) })
 	})
 }
 

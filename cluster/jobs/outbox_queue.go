@@ -13,6 +13,7 @@ import (
 	"slices"
 	"time"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/shard"
 	"vertebra/consensus/pacing"
 	"vertebra/storage"
@@ -95,7 +96,7 @@ func (j *jobs) enqueue(ctx context.Context, line *targetBatch, deliveries []Deli
 	for i, d := range deliveries {
 		rests[i] = QueueKeySuffix(d.Event, d.nth)
 	}
-	decided, err := j.Replica.Shard.Update(ctx, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
+	decided, err := j.all.UpdateIn(ctx, j.Replica.Shard, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
 		return EnqueueMutation(v, key, string(to), j.Replica.Clock.Now(), minTargetBackoff, rests, deliveries)
 	})
 	return decided.Position.Of(j.Replica.ID).Index, err
@@ -255,7 +256,7 @@ func (j *jobs) RetryQueued(v record.Reader, key record.Key, _ time.Time) (Job, e
 func (j *jobs) awaitEarlier(earlier record.Key) Job {
 	return func(ctx context.Context) TimerFunc {
 		gone := false
-		if view, err := j.all.View(ctx, earlier.Subject, shard.Freshness{}); err == nil {
+		if view, err := j.all.View(ctx, earlier.Subject, base.Freshness{}); err == nil {
 			_, found, err := view.Get(earlier)
 			gone = !found && err == nil
 			view.Close()

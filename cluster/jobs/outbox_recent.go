@@ -3,6 +3,7 @@ package jobs
 import (
 	"context"
 
+	"vertebra/cluster/requests"
 	"vertebra/storage/record"
 )
 
@@ -27,7 +28,7 @@ func (a *Supervisor) RecentEvents(ctx context.Context, about record.Subject) ([]
 }
 
 func (j *jobs) recentEvents(ctx context.Context, about record.Subject) (all []RecentEvent, err error) {
-	view, err := j.Replica.View(ctx)
+	view, err := requests.LocalView(ctx, j.Replica)
 	if err != nil {
 		return nil, err
 	}

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/shard"
 	"vertebra/storage/record"
 	"vertebra/storage/record/recordtest"
@@ -93,7 +94,7 @@ func TestQueueIsolatesUndeliverableEvents(t *testing.T) {
 func TestQueueRetrySchedule(t *testing.T) {
 	for failure, want := range map[error][]time.Duration{
 		errors.New("mailbox is full"): {0, 1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 600, 600},
-		shard.ErrUnavailable:          {0, 1, 2, 4, 5, 5},
+		base.ErrUnavailable:           {0, 1, 2, 4, 5, 5},
 	} {
 		q := newMemoryQueue(t, 1)
 		for i, seconds := range want {
@@ -107,7 +108,7 @@ func TestQueueRetrySchedule(t *testing.T) {
 }
 
 func TestOverdueDeliverySurvivesShardOutage(t *testing.T) {
-	for failure, want := range map[error]int{errors.New("mailbox is full"): 1, shard.ErrUnavailable: 0} {
+	for failure, want := range map[error]int{errors.New("mailbox is full"): 1, base.ErrUnavailable: 0} {
 		q := newMemoryQueue(t, 1)
 		batch, err := ReadQueue(q.shard, q.key, "mailbox", 1)
 		if err != nil {

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"vertebra/cluster/base"
+	"vertebra/cluster/requests"
 	"vertebra/cluster/shard"
 	"vertebra/consensus/pacing"
 	"vertebra/storage/record"
@@ -51,7 +53,7 @@ type OutboxRun struct {
 // their targets.
 type downShards struct {
 	mu    sync.Mutex
-	until map[shard.ShardID]time.Time
+	until map[base.ShardID]time.Time
 }
 
 // cursorEvery is how long saving the cursor may be deferred after events without deliveries. Saving it every time would
@@ -61,16 +63,16 @@ const cursorEvery = time.Second
 // downTime is how long a failing shard is skipped.
 const downTime = time.Second
 
-func (d *downShards) note(id shard.ShardID, now time.Time) {
+func (d *downShards) note(id base.ShardID, now time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.until == nil {
-		d.until = map[shard.ShardID]time.Time{}
+		d.until = map[base.ShardID]time.Time{}
 	}
 	d.until[id] = now.Add(downTime)
 }
 
-func (d *downShards) is(id shard.ShardID, now time.Time) bool {
+func (d *downShards) is(id base.ShardID, now time.Time) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return now.Before(d.until[id])
@@ -150,7 +152,7 @@ func (o *OutboxRun) Round(ctx context.Context) (more bool, at uint64, err error)
 	if !o.CursorLoaded {
 		_ = o.WaitForSave() // the view must include the pending save, if it commits
 	}
-	view, err := o.Jobs.Replica.View(ctx)
+	view, err := requests.LocalView(ctx, o.Jobs.Replica)
 	if err != nil {
 		return false, 0, err
 	}
@@ -162,7 +164,7 @@ func (o *OutboxRun) Round(ctx context.Context) (more bool, at uint64, err error)
 	}()
 	at = view.Place.Index
 	if at < o.waits {
-		return false, at, shard.ErrNotLeader // this node has been deposed without noticing
+		return false, at, base.ErrNotLeader // this node has been deposed without noticing
 	}
 	if o.CursorLoaded && o.Jobs.homeIn(view.State()) != o.claim {
 		o.CursorLoaded = false
@@ -244,7 +246,7 @@ func (o *OutboxRun) cursorKey() record.Key {
 }
 
 // LoadCursor loads the stored cursor.
-func (o *OutboxRun) LoadCursor(view *shard.View) error {
+func (o *OutboxRun) LoadCursor(view *requests.View) error {
 	o.claim = o.Jobs.homeIn(view.State())
 	found, _, err := view.Get(o.cursorKey())
 	if err != nil {
@@ -259,7 +261,7 @@ func (o *OutboxRun) LoadCursor(view *shard.View) error {
 }
 
 // read returns a batch of events after the cursor, and whether the view has more.
-func (o *OutboxRun) read(view *shard.View) (events []Event, more bool, err error) {
+func (o *OutboxRun) read(view *requests.View) (events []Event, more bool, err error) {
 	size := 0
 	for e, err := range EventsAfter(view, o.Jobs.Replica.ID, o.cursor) {
 		if err != nil {
@@ -289,7 +291,7 @@ type targetBatch struct {
 // match matches events until their deliveries reach outboxBytes. It returns the deliveries by target and the number of
 // events matched. If only is set, it ignores other targets.
 func (o *OutboxRun) match(
-	ctx context.Context, view *shard.View, events []Event, only map[record.Subject]bool,
+	ctx context.Context, view *requests.View, events []Event, only map[record.Subject]bool,
 ) (lines []*targetBatch, matched int, err error) {
 	if err := o.Jobs.all.AwaitControl(ctx); err != nil {
 		return nil, 0, err
@@ -299,7 +301,7 @@ func (o *OutboxRun) match(
 		e := events[matched]
 		of := view
 		if e.Index < view.State().Bounds().Since && !view.Holds(e.Subject) { // a replayed event whose subject has moved in a split
-			if of, err = o.Jobs.all.View(ctx, e.Subject, shard.Freshness{}); err != nil {
+			if of, err = o.Jobs.all.View(ctx, e.Subject, base.Freshness{}); err != nil {
 				return nil, 0, err
 			}
 		}
@@ -417,7 +419,7 @@ func (o *OutboxRun) deliverDirectly(ctx context.Context, line *targetBatch) (lef
 // isShardFailure reports whether err is a failure of the target's shard, such as unavailability, overload or a full disk,
 // rather than of the target itself.
 func isShardFailure(err error) bool {
-	return errors.Is(err, shard.ErrUnavailable) || errors.Is(err, shard.ErrOverloaded) || errors.Is(err, shard.ErrReadOnly) || errors.Is(err, shard.ErrOutcomeUnknown) ||
+	return errors.Is(err, base.ErrUnavailable) || errors.Is(err, base.ErrOverloaded) || errors.Is(err, base.ErrReadOnly) || errors.Is(err, base.ErrOutcomeUnknown) ||
 		errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
 }
 
@@ -443,7 +445,7 @@ var errMoved = errors.New("cluster: another leader advanced the outbox cursor")
 func (o *OutboxRun) storeCursor(ctx context.Context, to EventID) error {
 	key := o.cursorKey()
 	version := o.version
-	_, err := o.Jobs.Replica.Shard.Update(ctx, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
+	_, err := o.Jobs.all.UpdateIn(ctx, o.Jobs.Replica.Shard, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
 		now, _, err := v.Get(key)
 		if err != nil {
 			return record.Mutation{}, err
@@ -471,7 +473,7 @@ func (o *OutboxRun) Trim(ctx context.Context) error {
 		keep = DefaultKeep
 	}
 	oldest := j.Replica.Clock.Now().Add(-keep).UnixMicro()
-	view, err := j.Replica.View(ctx)
+	view, err := requests.LocalView(ctx, j.Replica)
 	if err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"vertebra/cluster/requests"
 	"vertebra/storage"
 	"vertebra/storage/record"
 )
@@ -105,7 +106,7 @@ func (j *jobs) surveyDeliveries(ctx context.Context) error {
 	if config == nil || recent {
 		return nil
 	}
-	view, err := j.Replica.View(ctx)
+	view, err := requests.LocalView(ctx, j.Replica)
 	if err != nil {
 		return err
 	}

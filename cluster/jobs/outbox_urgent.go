@@ -4,7 +4,8 @@ import (
 	"context"
 	"slices"
 
-	"vertebra/cluster/shard"
+	"vertebra/cluster/base"
+	"vertebra/cluster/requests"
 	"vertebra/storage/record"
 )
 
@@ -39,13 +40,13 @@ func (o *OutboxRun) expedite(ctx context.Context) error {
 
 // matchUrgent returns the deliveries that expedite makes.
 func (o *OutboxRun) matchUrgent(ctx context.Context) ([]*targetBatch, error) {
-	view, err := o.Jobs.Replica.View(ctx)
+	view, err := requests.LocalView(ctx, o.Jobs.Replica)
 	if err != nil {
 		return nil, err
 	}
 	defer view.Close()
 	if view.Place.Index < o.waits || o.Jobs.homeIn(view.State()) != o.claim {
-		return nil, shard.ErrNotLeader // the view may lack a queue
+		return nil, base.ErrNotLeader // the view may lack a queue
 	}
 	if o.cursor.after(o.searched) {
 		o.searched = o.cursor
@@ -79,7 +80,7 @@ func (o *OutboxRun) matchUrgent(ctx context.Context) ([]*targetBatch, error) {
 }
 
 // search returns the wanted events after a position, and the last event that it examined.
-func (o *OutboxRun) search(view *shard.View, at EventID, wanted func(record.Event) bool) ([]Event, EventID, error) {
+func (o *OutboxRun) search(view *requests.View, at EventID, wanted func(record.Event) bool) ([]Event, EventID, error) {
 	var found []Event
 	examined, size := 0, 0
 	for e, err := range EventsAfter(view, o.Jobs.Replica.ID, at) {

@@ -3,15 +3,16 @@ package jobs
 import (
 	"iter"
 
-	"vertebra/cluster/shard"
+	"vertebra/cluster/base"
+	"vertebra/cluster/requests"
 )
 
 // EventsAfter yields the shard's events after the given one, in log order. v must be a local view.
-func EventsAfter(v *shard.View, of shard.ShardID, behind EventID) iter.Seq2[Event, error] {
+func EventsAfter(v *requests.View, of base.ShardID, behind EventID) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
 		state := v.State()
 		if state == nil {
-			yield(Event{}, shard.ErrNotLeader)
+			yield(Event{}, base.ErrNotLeader)
 			return
 		}
 		for e, err := range state.Events(max(behind.Index, 1) - 1) {

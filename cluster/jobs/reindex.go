@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"vertebra/cluster/background"
+	"vertebra/cluster/base"
+	"vertebra/cluster/requests"
 	"vertebra/cluster/shard"
 	"vertebra/cluster/versions"
 	"vertebra/consensus/pacing"
@@ -196,7 +198,7 @@ func (j *jobs) hasMarkers(ctx context.Context, notes []uint64) bool {
 	if len(notes) == 0 {
 		return true
 	}
-	view, err := j.Replica.View(ctx)
+	view, err := requests.LocalView(ctx, j.Replica)
 	if err != nil {
 		return false
 	}
@@ -255,8 +257,8 @@ func (j *jobs) markComposites(ctx context.Context, numbers []uint64) error {
 
 // updateMarker runs a transaction on a marker and waits until it is visible locally. Without the wait, a deposed leader could
 // scan stale state and miss the last writes of older releases.
-func (j *jobs) updateMarker(ctx context.Context, key record.Key, rule shard.TxnFunc) error {
-	noted, err := j.Replica.Shard.Update(ctx, key.Subject, record.RequestID{}, rule)
+func (j *jobs) updateMarker(ctx context.Context, key record.Key, rule base.TxnFunc) error {
+	noted, err := j.all.UpdateIn(ctx, j.Replica.Shard, key.Subject, record.RequestID{}, rule)
 	if err != nil {
 		return err
 	}
@@ -326,7 +328,7 @@ func (j *jobs) markReindexStart(ctx context.Context) (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
-	view, err := j.Replica.View(ctx)
+	view, err := requests.LocalView(ctx, j.Replica)
 	if err != nil {
 		return 0, err
 	}
@@ -421,9 +423,9 @@ func (j *jobs) reindexAll(ctx context.Context, to reindexSpec, keys []record.Key
 		if err := background.Yield(ctx); err != nil {
 			return err
 		}
-		asks := make([]shard.BatchTxn, len(some))
+		asks := make([]base.BatchTxn, len(some))
 		for i, key := range some {
-			asks[i] = shard.BatchTxn{Subject: key.Subject, Rule: to.rule(key)}
+			asks[i] = base.BatchTxn{Subject: key.Subject, Rule: to.rule(key)}
 		}
 		for i, resp := range j.all.UpdateAll(ctx, asks) {
 			if resp.Err != nil {
@@ -435,7 +437,7 @@ func (j *jobs) reindexAll(ctx context.Context, to reindexSpec, keys []record.Key
 }
 
 // rule returns the transaction that reindexes a record without changing its client-visible version.
-func (to reindexSpec) rule(key record.Key) shard.TxnFunc {
+func (to reindexSpec) rule(key record.Key) base.TxnFunc {
 	return func(v record.Reader) (record.Mutation, error) {
 		state, here := stateOf(v)
 		if !here {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"vertebra/cluster/background"
+	"vertebra/cluster/base"
 	"vertebra/cluster/faultpoint"
 	"vertebra/cluster/shard"
 	"vertebra/storage"
@@ -216,7 +217,7 @@ func (j *jobs) splitMutation(ctx context.Context, split record.Split) (m record.
 	whole := shard.ClaimOf(j.Replica.ID, b)
 	halves := []shard.Claim{
 		{Shard: j.Replica.ID, Generation: b.Generation + 1, Low: b.Low, High: b.Middle() - 1},
-		{Shard: shard.ShardID(split.New), Generation: b.Generation + 1, Low: b.Middle(), High: b.High},
+		{Shard: base.ShardID(split.New), Generation: b.Generation + 1, Low: b.Middle(), High: b.High},
 	}
 	m.Subject = whole.InternalSubject(compositesNote)
 	for _, name := range j.all.config.markerNames() {

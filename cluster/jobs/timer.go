@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/shard"
 	"vertebra/storage/record"
 )
@@ -75,7 +76,7 @@ type timers struct {
 	// until is the loop's wake-up time. Later timers need not wake it.
 	until int64
 	// drains holds the callers waiting for all timers up to some time.
-	drains shard.Waiters
+	drains waiters
 }
 
 const never = math.MaxInt64
@@ -163,13 +164,13 @@ func (j *jobs) timerLoop() {
 			newTimerRun(j, term).loop(j.Replica.Ctx)
 			continue // the old run may have consumed the wake-up for the next term
 		}
-		j.timers.drains.Release(j.timers.drains.Pending(), shard.ErrNotLeader)
+		j.timers.drains.Release(j.timers.drains.Pending(), base.ErrNotLeader)
 		select {
 		case <-j.timers.nudged:
 		case <-j.Replica.Ctx.Done():
 		}
 	}
-	j.timers.drains.Release(j.timers.drains.Pending(), shard.ErrNotLeader)
+	j.timers.drains.Release(j.timers.drains.Pending(), base.ErrNotLeader)
 }
 
 // addMutation adds the timers of a mutation that was applied at the given time.

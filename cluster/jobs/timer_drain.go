@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"vertebra/cluster/base"
+	"vertebra/cluster/rpc"
 	"vertebra/cluster/shard"
 	"vertebra/consensus/pacing"
 )
@@ -79,7 +81,7 @@ func (a *Supervisor) runTimersUpTo(ctx context.Context, until time.Time) (ran bo
 	}()
 	to := until.UnixMicro()
 	ran, err = a.ForEachShard(func(s *shard.Shard) (bool, error) {
-		return drainAt(ctx, s, shard.CallDrain, binary.AppendVarint(nil, to), func(j *jobs) (bool, error) { return j.drainTimers(ctx, to) })
+		return drainAt(ctx, s, rpc.CallDrain, binary.AppendVarint(nil, to), func(j *jobs) (bool, error) { return j.drainTimers(ctx, to) })
 	})
 	if err != nil && ctx.Err() != nil {
 		return ran, context.Cause(ctx)
@@ -119,7 +121,7 @@ func drainAt(ctx context.Context, s *shard.Shard, kind byte, req []byte, here fu
 			resp, err := s.Host.Peers.Call(ctx, leader, kind, append(binary.AppendUvarint(nil, uint64(s.ID)), req...))
 			if err != nil || len(resp) == 0 {
 				s.SetLeaderHint("")
-				return shard.ErrNotLeader // retried, possibly at a new leader
+				return base.ErrNotLeader // retried, possibly at a new leader
 			}
 			if err := s.ResponseError(resp); err != nil {
 				return err
@@ -147,13 +149,13 @@ func handleDrain(s *shard.Shard, here func(*jobs) (bool, error)) ([]byte, error)
 		return s.NotLeaderResponse(), nil
 	}
 	yes, err := here(Of(r))
-	if errors.Is(err, shard.ErrNotLeader) {
+	if errors.Is(err, base.ErrNotLeader) {
 		return s.NotLeaderResponse(), nil
 	}
 	if yes {
-		return shard.EncodeResponse([]byte{1}, err)
+		return rpc.EncodeResponse([]byte{1}, err)
 	}
-	return shard.EncodeResponse([]byte{0}, err)
+	return rpc.EncodeResponse([]byte{0}, err)
 }
 
 // WakeTimers wakes every timer loop. Call it after the cluster clock changes.

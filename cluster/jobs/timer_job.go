@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"vertebra/cluster/background"
+	"vertebra/cluster/requests"
 	"vertebra/storage/record"
 )
 
@@ -82,7 +83,7 @@ func (t *timerRun) runTransaction(ctx context.Context, kind background.Kind, of 
 func (t *timerRun) prepare(ctx context.Context, of timer, task TimerTask) (Job, error) {
 	ctx, cancel := context.WithTimeout(ctx, timerTimeout)
 	defer cancel()
-	view, err := t.jobs.Replica.View(ctx)
+	view, err := requests.LocalView(ctx, t.jobs.Replica)
 	if err != nil {
 		return nil, err
 	}

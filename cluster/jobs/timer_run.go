@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"vertebra/cluster/background"
-	"vertebra/cluster/shard"
+	"vertebra/cluster/requests"
 	"vertebra/consensus/pacing"
 	"vertebra/storage"
 	"vertebra/storage/record"
@@ -271,7 +271,7 @@ func (j *jobs) tryTimer(ctx context.Context, of timer, rule TimerFunc) error {
 	ctx, cancel := context.WithTimeout(ctx, timerTimeout)
 	defer cancel()
 	fired := false
-	_, err := j.Replica.Shard.Update(ctx, of.key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
+	_, err := j.all.UpdateIn(ctx, j.Replica.Shard, of.key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
 		fired = false
 		version, err := stillDue(v, of)
 		if err != nil {
@@ -296,7 +296,7 @@ func (j *jobs) tryTimer(ctx context.Context, of timer, rule TimerFunc) error {
 
 // stateOf returns the storage view behind a transaction's reader, or false if the reader is not local.
 func stateOf(r record.Reader) (*storage.View, bool) {
-	view, is := r.(*shard.View)
+	view, is := r.(*requests.View)
 	if !is {
 		return nil, false
 	}

@@ -8,8 +8,8 @@ import (
 
 	"vertebra/cluster/backup"
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/base"
 	"vertebra/cluster/control"
-	"vertebra/cluster/shard"
 	"vertebra/storage"
 	"vertebra/storage/record"
 )
@@ -74,8 +74,8 @@ func settingIn(log *storage.Log, state *storage.Shard, key record.Key) ([]byte, 
 // BehindArchive returns the cluster's newest point in time in an archive, and the shards for which it has entries that
 // the data directory lacks. If only is not empty, it compares just those shards.
 func (r SurvivingState) BehindArchive(
-	ctx context.Context, a *archive.Archive, only []shard.ShardID,
-) (archive.Moment, []shard.ShardID, error) {
+	ctx context.Context, a *archive.Archive, only []base.ShardID,
+) (archive.Moment, []base.ShardID, error) {
 	if r.Cluster == "" {
 		return archive.Moment{}, nil, errors.New("the data directory does not record its cluster's id")
 	}
@@ -83,7 +83,7 @@ func (r SurvivingState) BehindArchive(
 	if err == nil && newest.Cut.Time.IsZero() {
 		err = archive.ErrDamaged
 	}
-	var behind []shard.ShardID
+	var behind []base.ShardID
 	for _, s := range r.Shards {
 		if !s.Missing && (len(only) == 0 || slices.Contains(only, s.Shard)) && s.isBehind(newest.Cut) {
 			behind = append(behind, s.Shard)
@@ -96,7 +96,7 @@ func (r SurvivingState) BehindArchive(
 // entries that were never committed. A shard that is not in the cut was either created after it or merged before it.
 func (s SurvivingShard) isBehind(cut archive.Cut) bool {
 	for _, archived := range cut.Shards {
-		if shard.ShardID(archived.Shard) == s.Shard {
+		if base.ShardID(archived.Shard) == s.Shard {
 			return archived.Term > s.Term || archived.Index > s.Last
 		}
 	}
@@ -106,6 +106,6 @@ func (s SurvivingShard) isBehind(cut archive.Cut) bool {
 // isAhead reports whether the replica could be recovered with entries that follow an archived one. A replica at the
 // first index of an era has just been restored, and has no entries of its own.
 func (s SurvivingShard) isAhead(archived archive.ShardCut) bool {
-	return shard.ShardID(archived.Shard) == s.Shard && !s.Missing && !s.BeforeSplit &&
+	return base.ShardID(archived.Shard) == s.Shard && !s.Missing && !s.BeforeSplit &&
 		s.Term >= archived.Term && s.Last > archived.Index && s.Last%(1<<record.EraBits) != 0
 }

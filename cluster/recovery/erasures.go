@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"vertebra/cluster/backup"
+	"vertebra/cluster/base"
 	"vertebra/cluster/datadir"
-	"vertebra/cluster/shard"
 	"vertebra/consensus"
 	"vertebra/storage"
 	"vertebra/storage/record"
@@ -23,7 +23,7 @@ type ErasureOptions struct {
 	Dir  string
 	Keys *sealed.Keyring
 	// Shards lists those shards. If it is empty, the whole cluster was recovered.
-	Shards []shard.ShardID
+	Shards []base.ShardID
 	Found  backup.RecoveredErasures
 	// Step returns the next mutation that erases a subject, or none once it is done.
 	Step func(r record.Reader, subject record.Subject) (record.Mutation, error)
@@ -52,13 +52,13 @@ func ApplyErasures(ctx context.Context, o ErasureOptions) (count int, err error)
 	all := o.Found.With(register)
 	for _, id := range store.ShardIDs() {
 		subjects := subjectsIn(store.LookupShard(id), all)
-		if len(subjects) == 0 || len(o.Shards) > 0 && !slices.Contains(o.Shards, shard.ShardID(id)) {
+		if len(subjects) == 0 || len(o.Shards) > 0 && !slices.Contains(o.Shards, base.ShardID(id)) {
 			continue
 		}
 		erase := func(group *consensus.Group, state *storage.Shard) error {
 			return o.erase(ctx, group, state, subjects)
 		}
-		if err := withGroup(ctx, store, shard.ShardID(id), surviving.Identity, erase); err != nil {
+		if err := withGroup(ctx, store, base.ShardID(id), surviving.Identity, erase); err != nil {
 			return 0, fmt.Errorf("shard %d: %w", id, err)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/control"
 	"vertebra/cluster/datadir"
 	"vertebra/cluster/placement"
@@ -38,7 +39,7 @@ type SurvivingState struct {
 
 // SurvivingShard describes a stopped node's replica of one shard.
 type SurvivingShard struct {
-	Shard shard.ShardID
+	Shard base.ShardID
 	// Missing is true if the node has no replica, or only part of one.
 	Missing bool
 	// BeforeSplit is true if the placement shows a split or merge that the replica has not applied.
@@ -97,14 +98,14 @@ func inspectStore(store *storage.Store) (r SurvivingState, err error) {
 		return r, err
 	}
 	whole := shard.Covers(shard.ClaimsOf(stored))
-	states := map[shard.ShardID]*storage.Shard{}
-	for id := range shard.ShardID(shards + 1) {
+	states := map[base.ShardID]*storage.Shard{}
+	for id := range base.ShardID(shards + 1) {
 		if !whole { // if all slots are covered, an absent shard was merged
 			states[id] = nil
 		}
 	}
 	for _, s := range stored { // includes shards created by splits
-		states[shard.ShardID(s.ID())] = s
+		states[base.ShardID(s.ID())] = s
 	}
 	for _, id := range slices.Sorted(maps.Keys(states)) {
 		surviving := SurvivingShard{Shard: id, Missing: true}
@@ -141,8 +142,8 @@ func inspectStore(store *storage.Store) (r SurvivingState, err error) {
 		return states[s.Shard] == nil && !placed && known.Placement.Retired > 0
 	})
 	for _, of := range known.Placement.Shards {
-		if _, listed := states[shard.ShardID(of.ID)]; !listed && !whole {
-			r.Shards = append(r.Shards, SurvivingShard{Shard: shard.ShardID(of.ID), Missing: true})
+		if _, listed := states[base.ShardID(of.ID)]; !listed && !whole {
+			r.Shards = append(r.Shards, SurvivingShard{Shard: base.ShardID(of.ID), Missing: true})
 		}
 	}
 	slices.SortFunc(r.Shards, func(a, b SurvivingShard) int { return int(a.Shard) - int(b.Shard) })
@@ -184,7 +185,7 @@ func statesIn(store *storage.Store) ([]*storage.Shard, error) {
 		if first != 1 || slices.ContainsFunc(states, func(s *storage.Shard) bool { return s.ID() == id }) {
 			continue
 		}
-		slots := shard.SlotsOf(shard.ShardID(id), formed)
+		slots := shard.SlotsOf(base.ShardID(id), formed)
 		state, err := store.Shard(id, slots.Low, slots.High)
 		if err == nil {
 			states = append(states, state)
@@ -198,8 +199,8 @@ func statesIn(store *storage.Store) ([]*storage.Shard, error) {
 
 // unappliableMerges returns the shards whose logs contain a merge that this store cannot apply, because the node missed
 // the freeze and had not yet received a snapshot of the merged shard.
-func unappliableMerges(store *storage.Store, states []*storage.Shard) (map[shard.ShardID]bool, error) {
-	frozen, absorbs := map[record.Merge]bool{}, map[record.Merge]shard.ShardID{}
+func unappliableMerges(store *storage.Store, states []*storage.Shard) (map[base.ShardID]bool, error) {
+	frozen, absorbs := map[record.Merge]bool{}, map[record.Merge]base.ShardID{}
 	for _, s := range states {
 		frozen[record.Merge{With: uint16(s.ID()), Frozen: s.Bounds().FrozenAt}] = true
 		log := store.Log(uint32(s.ID()))
@@ -211,7 +212,7 @@ func unappliableMerges(store *storage.Store, states []*storage.Shard) (map[shard
 				if c.Kind == record.KindFreeze {
 					frozen[record.Merge{With: uint16(s.ID()), Frozen: index}] = true
 				} else if c.Kind == record.KindAbsorb && c.Merge.Generation >= s.Bounds().Generation {
-					absorbs[record.Merge{With: c.Merge.With, Frozen: c.Merge.Frozen}] = shard.ShardID(s.ID())
+					absorbs[record.Merge{With: c.Merge.With, Frozen: c.Merge.Frozen}] = base.ShardID(s.ID())
 				}
 			}
 		}
@@ -219,7 +220,7 @@ func unappliableMerges(store *storage.Store, states []*storage.Shard) (map[shard
 			return nil, fmt.Errorf("cluster: shard %d: %w", s.ID(), err)
 		}
 	}
-	lacking := map[shard.ShardID]bool{}
+	lacking := map[base.ShardID]bool{}
 	for merge, id := range absorbs {
 		lacking[id] = lacking[id] || !frozen[merge]
 	}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/control"
 	"vertebra/cluster/datadir"
 	"vertebra/cluster/faultpoint"
@@ -85,7 +86,7 @@ func RecoverOn(ctx context.Context, fs storage.FS, dir string, keys *sealed.Keyr
 		holdings[id] = datadir.Holding{How: datadir.Erasing}
 	}
 	for _, state := range states {
-		holdings[shard.ShardID(state.ID())] = datadir.Holding{How: datadir.Added}
+		holdings[base.ShardID(state.ID())] = datadir.Holding{How: datadir.Added}
 	}
 	var notes map[string][]byte
 	err = changeControl(ctx, store, goal.Self, func(v *storage.View) (record.Mutation, error) {
@@ -108,7 +109,7 @@ func RecoverOn(ctx context.Context, fs storage.FS, dir string, keys *sealed.Keyr
 // forceNewGroups starts a new history for the given shards, or for all if only is nil, and returns the resulting
 // states. It makes several passes: an unapplied split creates another shard, and an unapplied merge must wait until the
 // absorbed shard's log has been applied.
-func forceNewGroups(store *storage.Store, goal datadir.Recovery, only []shard.ShardID) ([]*storage.Shard, error) {
+func forceNewGroups(store *storage.Store, goal datadir.Recovery, only []base.ShardID) ([]*storage.Shard, error) {
 	done := map[storage.ShardID]bool{}
 	for {
 		states, err := statesIn(store)
@@ -118,10 +119,10 @@ func forceNewGroups(store *storage.Store, goal datadir.Recovery, only []shard.Sh
 		before := len(done)
 		var waits error
 		for _, state := range states {
-			if done[state.ID()] || !store.Has(state.ID()) || only != nil && !slices.Contains(only, shard.ShardID(state.ID())) {
+			if done[state.ID()] || !store.Has(state.ID()) || only != nil && !slices.Contains(only, base.ShardID(state.ID())) {
 				continue
 			}
-			if err := forceNewGroup(store, shard.ShardID(state.ID()), goal); errors.Is(err, storage.ErrNoNeighbour) {
+			if err := forceNewGroup(store, base.ShardID(state.ID()), goal); errors.Is(err, storage.ErrNoNeighbour) {
 				waits = fmt.Errorf("%w: shard %d: %w", ErrIncomplete, state.ID(), err)
 			} else if err != nil {
 				return nil, fmt.Errorf("cluster: shard %d: %w", state.ID(), err)
@@ -148,10 +149,10 @@ func thaw(states []*storage.Shard) error {
 
 // offlineGroup returns the raft configuration and the state of a stopped node's shard, with self as the only server.
 func offlineGroup(
-	store *storage.Store, id shard.ShardID, self datadir.Identity,
+	store *storage.Store, id base.ShardID, self datadir.Identity,
 ) (consensus.Config, *storage.Shard, error) {
 	states, err := statesIn(store)
-	at := slices.IndexFunc(states, func(s *storage.Shard) bool { return shard.ShardID(s.ID()) == id })
+	at := slices.IndexFunc(states, func(s *storage.Shard) bool { return base.ShardID(s.ID()) == id })
 	if err != nil || at < 0 {
 		return consensus.Config{}, nil, cmp.Or(err, ErrIncomplete)
 	}
@@ -161,7 +162,7 @@ func offlineGroup(
 }
 
 // forceNewGroup makes a replica the start of its shard's new history. It is idempotent.
-func forceNewGroup(store *storage.Store, id shard.ShardID, goal datadir.Recovery) error {
+func forceNewGroup(store *storage.Store, id base.ShardID, goal datadir.Recovery) error {
 	group, state, err := offlineGroup(store, id, goal.Self)
 	if err != nil {
 		return err
@@ -192,7 +193,7 @@ func changeControl(
 
 // withGroup calls use while a stopped node leads a shard of which it is the only voter, and then flushes the state.
 func withGroup(
-	ctx context.Context, store *storage.Store, id shard.ShardID, self datadir.Identity,
+	ctx context.Context, store *storage.Store, id base.ShardID, self datadir.Identity,
 	use func(*consensus.Group, *storage.Shard) error,
 ) (err error) {
 	config, state, err := offlineGroup(store, id, self)

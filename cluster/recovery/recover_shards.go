@@ -8,10 +8,10 @@ import (
 	"slices"
 	"strings"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/control"
 	"vertebra/cluster/datadir"
 	"vertebra/cluster/placement"
-	"vertebra/cluster/shard"
 	"vertebra/storage"
 	"vertebra/storage/record"
 	"vertebra/storage/sealed"
@@ -26,7 +26,7 @@ import (
 //
 // Each shard changes atomically, and the store is copied first, as in Recover. The call can be repeated after a crash.
 func RecoverShards(
-	ctx context.Context, dir string, keys *sealed.Keyring, ids []shard.ShardID, lost []string,
+	ctx context.Context, dir string, keys *sealed.Keyring, ids []base.ShardID, lost []string,
 ) (err error) {
 	store, err := datadir.OpenStopped(dir, keys)
 	if err != nil {
@@ -56,7 +56,7 @@ func RecoverShards(
 	if err := store.Copy(datadir.BeforeRecovery(dir, goal.Era)); err != nil {
 		return err
 	}
-	if _, err := forceNewGroups(store, goal, append([]shard.ShardID{}, ids...)); err != nil {
+	if _, err := forceNewGroups(store, goal, append([]base.ShardID{}, ids...)); err != nil {
 		return err
 	}
 	for _, id := range ids {
@@ -75,7 +75,7 @@ func RecoverShards(
 }
 
 // MayRecover returns the error with which RecoverShards would reject its arguments, or nil.
-func (r SurvivingState) MayRecover(ids []shard.ShardID, lost []string) error {
+func (r SurvivingState) MayRecover(ids []base.ShardID, lost []string) error {
 	if len(lost) > 0 && !slices.Contains(ids, 0) {
 		return errors.New("--lost needs --shard control: while the control group works, use `vertebra cluster remove --lost`")
 	}
@@ -105,7 +105,7 @@ func (r SurvivingState) MayRecover(ids []shard.ShardID, lost []string) error {
 }
 
 // lostMajority returns an error if a shard's remaining voters still form a majority.
-func lostMajority(id shard.ShardID, left []string, voters int) error {
+func lostMajority(id base.ShardID, left []string, voters int) error {
 	if 2*len(left) <= voters {
 		return nil
 	}

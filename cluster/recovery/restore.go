@@ -17,11 +17,11 @@ import (
 
 	"vertebra/cluster/backup"
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/base"
 	"vertebra/cluster/control"
 	"vertebra/cluster/datadir"
 	"vertebra/cluster/faultpoint"
 	"vertebra/cluster/placement"
-	"vertebra/cluster/shard"
 	"vertebra/cluster/versions"
 	"vertebra/consensus"
 	"vertebra/storage"
@@ -62,7 +62,7 @@ type RestoreOptions struct {
 	// If Later is nil, the cluster is restored exactly as it was.
 	Later *LaterChanges
 	// If set, OnShardLoaded is called for each loaded shard, possibly concurrently.
-	OnShardLoaded func(shard.ShardID)
+	OnShardLoaded func(base.ShardID)
 	// If set, OnPlanned is called once a restore with Nodes knows its share.
 	OnPlanned func(Share)
 
@@ -144,7 +144,7 @@ func (r RestoreOptions) restoreAll(
 			return err
 		}
 		faultpoint.Reach(ctx, faultpoint.RestoreShardFounded)
-		holdings[shard.ShardID(state.ID())] = datadir.Holding{How: datadir.Added}
+		holdings[base.ShardID(state.ID())] = datadir.Holding{How: datadir.Added}
 	}
 	if notes[datadir.HoldingsKey], err = json.Marshal(holdings); err != nil {
 		return err
@@ -163,7 +163,7 @@ func (r RestoreOptions) loadAll(
 		loading.Go(func() (err error) {
 			states[i], err = load(ctx, i)
 			if err == nil && r.OnShardLoaded != nil {
-				r.OnShardLoaded(shard.ShardID(states[i].ID()))
+				r.OnShardLoaded(base.ShardID(states[i].ID()))
 			}
 			return err
 		})

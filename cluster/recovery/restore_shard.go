@@ -10,10 +10,10 @@ import (
 	"github.com/hashicorp/raft"
 
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/base"
 	"vertebra/cluster/control"
 	"vertebra/cluster/datadir"
 	"vertebra/cluster/placement"
-	"vertebra/cluster/shard"
 	"vertebra/consensus"
 	"vertebra/storage"
 	"vertebra/storage/record"
@@ -25,7 +25,7 @@ import (
 type ShardRestoreOptions struct {
 	Archive *archive.Archive
 	Moment  archive.Moment
-	Shard   shard.ShardID
+	Shard   base.ShardID
 	// Dir is the data directory. Keys is nil if it is unencrypted.
 	Dir  string
 	Keys *sealed.Keyring
@@ -122,7 +122,7 @@ func (r ShardRestoreOptions) check(
 		return chain, cut, err
 	}
 	otherSlots := fmt.Errorf("shard %d was split or merged since that moment, or was about to be: take a later one, or restore the whole cluster", r.Shard)
-	at := slices.IndexFunc(r.Moment.Cut.Shards, func(s archive.ShardCut) bool { return shard.ShardID(s.Shard) == r.Shard })
+	at := slices.IndexFunc(r.Moment.Cut.Shards, func(s archive.ShardCut) bool { return base.ShardID(s.Shard) == r.Shard })
 	if at < 0 {
 		return chain, cut, otherSlots
 	}

@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/base"
 	"vertebra/cluster/control"
 	"vertebra/cluster/datadir"
 	"vertebra/cluster/faultpoint"
-	"vertebra/cluster/shard"
 	"vertebra/storage"
 	"vertebra/storage/record"
 )
@@ -85,9 +85,9 @@ func describe(m archive.Moment) string {
 // plan places the shards, and returns the positions in the cut of those that this node holds. v is a view of the
 // control group.
 func (r RestoreOptions) plan(v *storage.View, chains []archive.Contents) (control.RestoreShare, []int, error) {
-	bounds := map[shard.ShardID]*storage.Bounds{}
+	bounds := map[base.ShardID]*storage.Bounds{}
 	for i := range chains { // a split or a merge starts a new chain, so the base has the slots of the cut
-		bounds[shard.ShardID(r.Moment.Cut.Shards[i].Shard)] = &chains[i].Manifest.Bounds
+		bounds[base.ShardID(r.Moment.Cut.Shards[i].Shard)] = &chains[i].Manifest.Bounds
 	}
 	share, err := control.PlanRestore(v, r.Nodes, bounds)
 	if err != nil {
@@ -99,7 +99,7 @@ func (r RestoreOptions) plan(v *storage.View, chains []archive.Contents) (contro
 	}
 	var own []int
 	for i, s := range r.Moment.Cut.Shards {
-		if slices.Contains(ids, shard.ShardID(s.Shard)) {
+		if slices.Contains(ids, base.ShardID(s.Shard)) {
 			own = append(own, i)
 		}
 	}
@@ -168,9 +168,9 @@ func (r RestoreOptions) restoreShare(
 	states[0] = controlGroup
 	faultpoint.Reach(ctx, faultpoint.RestoreLoaded)
 
-	share.Sums = map[shard.ShardID]string{}
+	share.Sums = map[base.ShardID]string{}
 	for _, i := range own {
-		if share.Sums[shard.ShardID(cuts[i].Shard)], err = r.amend(ctx, store, states[i], i, share.Placement); err != nil {
+		if share.Sums[base.ShardID(cuts[i].Shard)], err = r.amend(ctx, store, states[i], i, share.Placement); err != nil {
 			return err
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/shard/readtrace"
 	"vertebra/consensus"
 )
@@ -124,8 +125,8 @@ const (
 	logWaitTimeout = 500 * time.Millisecond
 )
 
-// awaitLog waits until an index is visible locally. It returns errStuck if another replica is likely to be faster.
-func (r *Replica) awaitLog(ctx context.Context, visible uint64) error {
+// AwaitLog waits until an index is visible locally. It returns errStuck if another replica is likely to be faster.
+func (r *Replica) AwaitLog(ctx context.Context, visible uint64) error {
 	if r.Visible.Load() >= visible {
 		return nil
 	}
@@ -137,9 +138,9 @@ func (r *Replica) awaitLog(ctx context.Context, visible uint64) error {
 		return nil
 	}
 	if ctx.Err() != nil {
-		return Retry(ErrUnavailable, time.Second)
+		return base.Retry(base.ErrUnavailable, time.Second)
 	}
-	return errors.Join(errStuck, Retry(ErrUnavailable, time.Second))
+	return errors.Join(errStuck, base.Retry(base.ErrUnavailable, time.Second))
 }
 
 // busyTimer measures how long at least one of several possibly overlapping operations has been running. All of them are

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/shard/lease"
 	"vertebra/consensus/quorum"
 )
@@ -202,7 +203,7 @@ func (b *barrier) receive(req *peerRequest) {
 		case errors.Is(req.err, errNoResponse):
 			b.finish(m, readIndex{}, errNoResponse)
 		default:
-			b.finish(m, readIndex{}, ErrNotLeader)
+			b.finish(m, readIndex{}, base.ErrNotLeader)
 		}
 	}
 }
@@ -212,9 +213,9 @@ func (b *barrier) decide(m *barrierMember) {
 	r := m.replica
 	switch decision := m.confirmation.Decide(r.Group().Term()); {
 	case decision == quorum.Rejected && m.ownTerm != 0:
-		b.finish(m, readIndex{}, ErrNotLeader)
+		b.finish(m, readIndex{}, base.ErrNotLeader)
 	case decision == quorum.Rejected:
-		b.finish(m, readIndex{}, cmp.Or(m.report.Verdict.err(), errUndecided))
+		b.finish(m, readIndex{}, cmp.Or(m.report.Verdict.Err(), errUndecided))
 	case decision == quorum.Confirmed && m.ownTerm == 0:
 		b.finish(m, followerReadIndex(r, m.report.Visible, b.began), nil)
 	case decision == quorum.Confirmed:

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"vertebra/cluster/base"
 	"vertebra/storage"
 	"vertebra/storage/record"
 )
@@ -13,10 +14,10 @@ import (
 // merge gives the survivor a generation above those of both shards. Of two claims to a slot, the higher generation
 // therefore wins.
 type Claim struct {
-	Shard      ShardID     `json:"shard"`
-	Generation uint32      `json:"generation"`
-	Low        record.Slot `json:"low"`
-	High       record.Slot `json:"high"`
+	Shard      base.ShardID `json:"shard"`
+	Generation uint32       `json:"generation"`
+	Low        record.Slot  `json:"low"`
+	High       record.Slot  `json:"high"`
 }
 
 // ClaimsKey is the key under which a node persists all claims. It is written together with the node's list of
@@ -37,17 +38,17 @@ func InitialShardCount(claims []Claim) int {
 func FirstClaims(shards int) []Claim {
 	claims := make([]Claim, shards+1)
 	for id := range claims {
-		slots := SlotsOf(ShardID(id), shards)
-		claims[id] = Claim{Shard: ShardID(id), Low: slots.Low, High: slots.High}
+		slots := SlotsOf(base.ShardID(id), shards)
+		claims[id] = Claim{Shard: base.ShardID(id), Low: slots.Low, High: slots.High}
 	}
 	return claims
 }
 
 // ClaimOf returns the claim that corresponds to a shard's stored bounds.
-func ClaimOf(id ShardID, b *storage.Bounds) Claim { return Claim{id, b.Generation, b.Low, b.High} }
+func ClaimOf(id base.ShardID, b *storage.Bounds) Claim { return Claim{id, b.Generation, b.Low, b.High} }
 
 // HomeOf returns the claim that a shard had before it absorbed others.
-func HomeOf(id ShardID, b *storage.Bounds) Claim {
+func HomeOf(id base.ShardID, b *storage.Bounds) Claim {
 	home := b.Base()
 	return Claim{id, home.Generation, home.Low, home.High}
 }
@@ -60,7 +61,7 @@ func (c Claim) Supersedes(other Claim) bool {
 // ClaimsOf returns the claim of each stored shard.
 func ClaimsOf(states []*storage.Shard) (claims []Claim) {
 	for _, s := range states {
-		claims = append(claims, ClaimOf(ShardID(s.ID()), s.Bounds()))
+		claims = append(claims, ClaimOf(base.ShardID(s.ID()), s.Bounds()))
 	}
 	return claims
 }

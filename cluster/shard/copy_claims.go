@@ -10,7 +10,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/placement"
+	"vertebra/cluster/rpc"
 )
 
 // A copy of a large shard takes hours, and is wasted unless the log that follows its snapshot still exists afterwards.
@@ -33,7 +35,7 @@ type CopyClaim struct {
 
 // HandleCopy handles CallCopy.
 func (t *Table) HandleCopy(body []byte) ([]byte, error) {
-	return HandleJSON(body, func(id ShardID) (claim CopyClaim, err error) {
+	return rpc.HandleJSON(body, func(id base.ShardID) (claim CopyClaim, err error) {
 		s := t.ShardByID(id)
 		if s == nil {
 			return CopyClaim{Behind: true}, nil
@@ -43,7 +45,7 @@ func (t *Table) HandleCopy(body []byte) ([]byte, error) {
 			return CopyClaim{Behind: true}, nil
 		}
 		if r.Group() == nil && !r.LacksState() {
-			return claim, ErrUnavailable // it may be about to resume a copy
+			return claim, base.ErrUnavailable // it may be about to resume a copy
 		}
 		_, claim = r.observeCopy()
 		if g := r.Group(); g != nil && !r.LacksState() { // entries are of no use without the state
@@ -93,7 +95,7 @@ func (r *Replica) fetchClaim(ctx context.Context, member raft.ServerID) *CopyCla
 	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
 	defer cancel()
 	var claim CopyClaim
-	if r.Host.CallJSON(ctx, string(member), CallCopy, r.ID, &claim) != nil {
+	if r.Host.CallJSON(ctx, string(member), rpc.CallCopy, r.ID, &claim) != nil {
 		return nil
 	}
 	return &claim

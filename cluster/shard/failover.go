@@ -180,11 +180,11 @@ func (w *leaderWatch) check(ctx context.Context, shards []*Shard) (soonest time.
 		if leader == "" || leader == w.host.Server {
 			continue
 		}
-		if s.openReplica() != nil && s.Follows(leader) {
+		if s.Running() != nil && s.Follows(leader) {
 			s.SetLeaderHint(leader) // raft forgets a leader that it cannot hear
 		}
 		late := w.lateness(leader)
-		switch r := s.openReplica(); {
+		switch r := s.Running(); {
 		case r == nil, late > incidentTime: // without a replica there are no heartbeats, so short silences are normal
 		case late >= -reach.DoubtLead || w.isErratic(leader):
 			w.elect(ctx, r, leader)
@@ -192,7 +192,7 @@ func (w *leaderWatch) check(ctx context.Context, shards []*Shard) (soonest time.
 			soonest = min(soonest, -reach.DoubtLead-late)
 		}
 		// Without a replica, only the reports reveal that an erratic leader has been replaced.
-		unaware := s.openReplica() == nil && w.isErratic(leader)
+		unaware := s.Running() == nil && w.isErratic(leader)
 		if late >= 0 || unaware {
 			w.findLeader(s, leader)
 		}
@@ -290,7 +290,7 @@ func (w *leaderWatch) publish() *verdict {
 			continue
 		}
 		for s, term := range in.terms {
-			if r := s.openReplica(); r != nil && term != 0 && r.Group().Term() > term {
+			if r := s.Running(); r != nil && term != 0 && r.Group().Term() > term {
 				in.replaced = true
 			}
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/shard/reach"
 )
 
@@ -76,7 +77,7 @@ func (w *leaderWatch) secondBallot(b reach.Ballot, r *Replica, leader string, ot
 }
 
 // rankOf orders a shard's voters. The order differs between shards, which spreads the new leaders.
-func rankOf(server string, id ShardID) uint64 {
+func rankOf(server string, id base.ShardID) uint64 {
 	return xxhash.Sum64String(server + strconv.Itoa(int(id)))
 }
 

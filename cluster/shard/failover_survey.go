@@ -8,6 +8,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"vertebra/cluster/base"
+	"vertebra/cluster/rpc"
 	"vertebra/cluster/shard/reach"
 	"vertebra/consensus/pacing"
 )
@@ -21,14 +23,14 @@ const (
 
 // silenceRequest asks a node about its replicas of some shards, and its contact with some servers.
 type silenceRequest struct {
-	Shards  []ShardID `json:"shards"`
-	Servers []string  `json:"servers"`
+	Shards  []base.ShardID `json:"shards"`
+	Servers []string       `json:"servers"`
 }
 
 // silenceReport is the response to a silenceRequest. It omits the shards of which the node has no replica.
 type silenceReport struct {
-	Shards  map[ShardID]replicaReport `json:"shards"`
-	Servers map[string]contactReport  `json:"servers"`
+	Shards  map[base.ShardID]replicaReport `json:"shards"`
+	Servers map[string]contactReport       `json:"servers"`
 	// asked and received are when the report was requested and when it arrived, on the requester's clock.
 	asked, received time.Time
 }
@@ -58,10 +60,10 @@ type contactReport struct {
 
 // HandleSilence handles CallSilence.
 func (t *Table) HandleSilence(body []byte) ([]byte, error) {
-	return HandleJSON(body, func(req silenceRequest) (silenceReport, error) {
-		report := silenceReport{Shards: map[ShardID]replicaReport{}, Servers: map[string]contactReport{}}
+	return rpc.HandleJSON(body, func(req silenceRequest) (silenceReport, error) {
+		report := silenceReport{Shards: map[base.ShardID]replicaReport{}, Servers: map[string]contactReport{}}
 		for _, id := range req.Shards {
-			if r := t.ShardByID(id).openReplica(); r != nil {
+			if r := t.ShardByID(id).Running(); r != nil {
 				report.Shards[id] = r.electionReport()
 			}
 		}
@@ -114,7 +116,7 @@ type surveyedShard struct {
 // add polls a shard's voters about its leader for the next surveyTime, and returns them.
 func (v *survey) add(s *Shard, leader string) (voters []string) {
 	entry := surveyedShard{until: v.host.Clock.Base.Now().Add(surveyTime), leader: leader}
-	if r := s.openReplica(); r != nil {
+	if r := s.Running(); r != nil {
 		for _, server := range r.Group().Membership.Members().Servers {
 			if server.Suffrage == raft.Voter {
 				entry.voters = append(entry.voters, string(server.ID))
@@ -204,7 +206,7 @@ func (v *survey) fetch(server string, req silenceRequest) {
 // ask returns a node's report, and records which of the servers it hears.
 func (v *survey) ask(ctx context.Context, witness string, req silenceRequest) (*silenceReport, error) {
 	report := &silenceReport{asked: v.host.Clock.Base.Now()}
-	if err := v.host.CallJSON(ctx, witness, CallSilence, req, report); err != nil {
+	if err := v.host.CallJSON(ctx, witness, rpc.CallSilence, req, report); err != nil {
 		return nil, err
 	}
 	report.received = v.host.Clock.Base.Now()
@@ -217,7 +219,7 @@ func (v *survey) ask(ctx context.Context, witness string, req silenceRequest) (*
 // AskWitness asks a peer which of some servers it hears, which may change their routes. It reports whether that peer
 // knows a leader of the control group. It connects if necessary, and never uses a relay.
 func (h *Host) AskWitness(ctx context.Context, witness string, servers []string) (followsControl bool, err error) {
-	report, err := h.failover.survey.ask(ctx, witness, silenceRequest{Shards: []ShardID{0}, Servers: servers})
+	report, err := h.failover.survey.ask(ctx, witness, silenceRequest{Shards: []base.ShardID{0}, Servers: servers})
 	if err != nil {
 		return false, err
 	}

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"time"
 
+	"vertebra/cluster/base"
+	"vertebra/cluster/rpc"
 	"vertebra/consensus"
 )
 
@@ -17,9 +19,9 @@ type leaderTerm struct {
 // HistoryRequest requests the tail of a leader's log, or the part that ends at a follower's last index UpTo. If
 // Candidate is set, the recipient need not be the leader yet.
 type HistoryRequest struct {
-	Shard     ShardID `json:"shard"`
-	UpTo      uint64  `json:"upTo"`
-	Candidate bool    `json:"candidate,omitempty"`
+	Shard     base.ShardID `json:"shard"`
+	UpTo      uint64       `json:"upTo"`
+	Candidate bool         `json:"candidate,omitempty"`
 }
 
 // CandidateTimeout is the timeout for a candidate to report its log tail. A candidate that cannot should not be
@@ -45,14 +47,14 @@ func (r *Replica) checkDivergence(ctx context.Context, leader string) error {
 		return err
 	}
 	if tail.Term < now.term {
-		return ErrNotLeader
+		return base.ErrNotLeader
 	}
 	if err := g.History.CheckDivergence(own, tail); errors.As(err, new(*consensus.DivergedError)) {
 		select {
 		case <-r.Ctx.Done(): // the replica is being rebuilt; others serve the read
 		case <-ctx.Done():
 		}
-		return ErrNoReplica
+		return base.ErrNoReplica
 	} else if err != nil {
 		return err
 	}
@@ -62,14 +64,14 @@ func (r *Replica) checkDivergence(ctx context.Context, leader string) error {
 
 // FetchLogTail fetches the tail of a server's log for the shard.
 func (s *Shard) FetchLogTail(ctx context.Context, server string, q HistoryRequest) (tail consensus.Tail, err error) {
-	err = s.Host.CallJSON(ctx, server, CallHistory, q, &tail)
+	err = s.Host.CallJSON(ctx, server, rpc.CallHistory, q, &tail)
 	return tail, err
 }
 
 // LeaderEnd returns the end of the leader's log. The local replica must already be closed, so that it acknowledges
 // nothing further.
 func (s *Shard) LeaderEnd(ctx context.Context) (end consensus.LogEnd, err error) {
-	err = s.AtLeader(ctx, func(*Replica) error { return ErrNotLeader }, func(leader string) error {
+	err = s.AtLeader(ctx, func(*Replica) error { return base.ErrNotLeader }, func(leader string) error {
 		tail, err := s.FetchLogTail(ctx, leader, HistoryRequest{Shard: s.ID})
 		end = consensus.LogEnd{Term: tail.Term, Index: tail.Last}
 		return err

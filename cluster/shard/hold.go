@@ -3,6 +3,8 @@ package shard
 import (
 	"context"
 	"time"
+
+	"vertebra/cluster/base"
 )
 
 // Backups need two things from a shard. The leader briefly holds its visible index, so that the indexes of all shards
@@ -26,7 +28,7 @@ func (g *gate) HoldVisible(id uint64) (term, visible uint64, err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if visible = r.Visible.Load(); !leading || visible < marker || g.ledger.Term() != term {
-		return 0, 0, ErrNotLeader
+		return 0, 0, base.ErrNotLeader
 	}
 	lapse := r.Clock.Base.After(MaxHold)
 	if !r.Host.Background.Run(func() {
@@ -36,7 +38,7 @@ func (g *gate) HoldVisible(id uint64) (term, visible uint64, err error) {
 		}
 		g.endHold(id)
 	}) {
-		return 0, 0, ErrClosed
+		return 0, 0, base.ErrClosed
 	}
 	g.hold = hold{id, term}
 	return term, visible, nil
@@ -61,11 +63,11 @@ func (g *gate) ReleaseVisible(id uint64) (confirm func(context.Context) error) {
 	held := g.endHold(id)
 	return func(ctx context.Context) error {
 		if held == 0 {
-			return ErrNotLeader
+			return base.ErrNotLeader
 		}
 		term, err := g.replica.Group().Leadership.ConfirmLeadership(ctx)
 		if err == nil && term != held {
-			return ErrNotLeader
+			return base.ErrNotLeader
 		}
 		return fromConsensus(err)
 	}

@@ -14,11 +14,13 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"vertebra/cluster/background"
+	"vertebra/cluster/base"
 	"vertebra/cluster/placement"
+	"vertebra/cluster/rpc"
 	"vertebra/cluster/shard/candidates"
-	"vertebra/cluster/shard/detour"
 	"vertebra/cluster/shard/indexer"
 	"vertebra/cluster/shard/leasepolicy"
+	"vertebra/cluster/shard/reach"
 	"vertebra/consensus"
 	"vertebra/consensus/transport"
 	"vertebra/index"
@@ -79,7 +81,6 @@ type Host struct {
 
 	rounds    roundBatcher
 	refresher refresher
-	chooser   detour.Chooser
 	failover  failover
 	pulls     pulls
 	failed    func(*Replica, error)
@@ -125,7 +126,7 @@ func NewHost(ctx context.Context, c HostConfig) *Host {
 	h.rounds = roundBatcher{host: h, peers: map[string]*rounds{}}
 	h.refresher = refresher{host: h}
 	h.pauses = pauseGuard{clock: c.Clock, machine: c.Machine, timing: c.Machine.Timing()}
-	h.voter = voter{clock: c.Clock, shards: map[ShardID]*shardPromises{}}
+	h.voter = voter{clock: c.Clock, shards: map[base.ShardID]*shardPromises{}}
 	h.holderWatch.host = h
 	h.leaseWanted = make(chan struct{}, 1)
 	h.failover.host = h
@@ -147,7 +148,6 @@ type BackgroundWork struct {
 	Indexer   *indexer.Indexer
 	Recalled  candidates.RecallIndexing
 	Expunger  Expunger // if nil, shards are not copied as layers
-	searches  candidates.Gate
 }
 
 // Peers is the transport to other nodes, which it identifies by raft server ID.
@@ -162,7 +162,7 @@ type Peers interface {
 	CallUnless(ctx context.Context, server string, kind byte, req []byte, elsewhere func() bool) ([]byte, error)
 	Stream(ctx context.Context, server string, kind byte, head []byte) (net.Conn, error)
 	// Group returns a shard's raft transport, or nil on a standalone node.
-	Group(id ShardID) (*transport.Group, error)
+	Group(id base.ShardID) (*transport.Group, error)
 	// Spread sends a visible index to a peer, with no guarantee of delivery.
 	Spread(to raft.ServerID, v transport.VisibleIndex) error
 	// Alive reports whether a server is believed to be reachable. Others lists all such peers.
@@ -183,15 +183,15 @@ type Peers interface {
 
 // ClusterMap is this node's possibly stale view of the control group's state.
 type ClusterMap interface {
-	Replicas(id ShardID) []placement.Replica
+	Replicas(id base.ShardID) []placement.Replica
 	// Leader returns the preferred leader's server ID, or "" if unknown.
-	Leader(id ShardID) string
+	Leader(id base.ShardID) string
 	// Centre returns a node's data centre, or "" if unknown.
 	Centre(node string) string
 	// Split returns the shard's pending split.
-	Split(id ShardID) PlannedSplit
+	Split(id base.ShardID) PlannedSplit
 	// Merge returns the pending merge that will absorb the shard.
-	Merge(id ShardID) PlannedMerge
+	Merge(id base.ShardID) PlannedMerge
 	// MayReturn reports whether a server may run again. It is false once its node has been removed or wiped.
 	MayReturn(server string) bool
 	// Version returns the cluster version.
@@ -279,12 +279,12 @@ func (h *Host) CallAt(ctx context.Context, server string, kind byte, req []byte)
 		h.noteCall(ctx, server)
 	}
 	if errors.Is(err, transport.ErrPeerBusy) {
-		return nil, Retry(ErrOverloaded, time.Second)
+		return nil, base.Retry(base.ErrOverloaded, time.Second)
 	}
 	if err != nil || len(resp) == 0 {
-		return nil, ErrNoReplica
+		return nil, base.ErrNoReplica
 	}
-	if err := RPCStatus(resp[0]).err(); err != nil {
+	if err := rpc.Status(resp[0]).Err(); err != nil {
 		return nil, err
 	}
 	return resp[1:], nil
@@ -303,18 +303,9 @@ func (h *Host) CallJSON(ctx context.Context, server string, kind byte, req, resp
 	return json.Unmarshal(raw, resp)
 }
 
-// HandleJSON decodes a JSON request from [Host.CallJSON], calls the handler and encodes its result.
-func HandleJSON[Q, A any](req []byte, handle func(Q) (A, error)) ([]byte, error) {
-	var q Q
-	if err := json.Unmarshal(req, &q); err != nil {
-		return nil, ErrPeerCodec
-	}
-	a, err := handle(q)
-	if err != nil {
-		return nil, err
-	}
-	return json.Marshal(a)
-}
+// Detoured returns the servers that this node reaches through another, or not at all, with their routes. The caller must
+// not modify the map.
+func (h *Host) Detoured() reach.Routes { return h.failover.routes.Routes() }
 
 // RemoteRoundTrip returns the distance of the farthest live node in another data centre, or 0 if there is none.
 func (h *Host) RemoteRoundTrip() (longest time.Duration) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/versions"
 	"vertebra/consensus/transport"
@@ -21,13 +22,13 @@ type standaloneEnv struct {
 	ClusterMap
 }
 
-func (*standaloneEnv) Version() int                         { return versions.Newest }
-func (*standaloneEnv) Replicas(ShardID) []placement.Replica { return nil }
-func (*standaloneEnv) Leader(ShardID) string                { return "" }
-func (*standaloneEnv) MayReturn(string) bool                { return true }
-func (*standaloneEnv) Others() []string                     { return nil }
+func (*standaloneEnv) Version() int                              { return versions.Newest }
+func (*standaloneEnv) Replicas(base.ShardID) []placement.Replica { return nil }
+func (*standaloneEnv) Leader(base.ShardID) string                { return "" }
+func (*standaloneEnv) MayReturn(string) bool                     { return true }
+func (*standaloneEnv) Others() []string                          { return nil }
 
-func (*standaloneEnv) Group(ShardID) (*transport.Group, error)          { return nil, nil }
+func (*standaloneEnv) Group(base.ShardID) (*transport.Group, error)     { return nil, nil }
 func (*standaloneEnv) Begin()                                           {}
 func (*standaloneEnv) Wake()                                            {}
 func (*standaloneEnv) OnApplied([]storage.Entry, [][]record.Result)     {}
@@ -63,7 +64,7 @@ func openTestReplica(t *testing.T, h *Host) *Replica {
 	check(t, err)
 	h.Index, err = index.Open(index.Options{Dir: t.TempDir()})
 	check(t, err)
-	s := &Shard{ID: 1, Slots: SlotsOf(1, 1), Host: h, Queue: newSubjectQueue(8, 8)}
+	s := &Shard{ID: 1, Slots: SlotsOf(1, 1), Host: h, Queue: NewSubjectQueue(8, 8)}
 	r, err := s.OpenReplica(func(*Replica) Jobs { return &standaloneEnv{} }, nil)
 	check(t, err)
 	s.Attach(r)
@@ -79,26 +80,7 @@ func openTestReplica(t *testing.T, h *Host) *Replica {
 // create writes a subject's first record.
 func create(ctx context.Context, s *Shard, subject record.Subject, body string) error {
 	key := record.Key{Subject: subject, Table: record.Demographics}
-	_, err := s.Update(ctx, subject, record.RequestID{}, func(record.Reader) (record.Mutation, error) {
-		return record.Mutation{
-			Reads: []record.Read{{Key: key}}, Writes: []record.Write{{Key: key, Version: 1, Body: []byte(body)}},
-		}, nil
-	})
+	m := record.Mutation{Subject: subject, Writes: []record.Write{{Key: key, Version: 1, Body: []byte(body)}}}
+	_, err := s.Propose(ctx, record.Command{Kind: record.KindMutation, Mutation: m})
 	return err
-}
-
-func TestShardRunsWithoutNode(t *testing.T) {
-	s := startReplica(t).Shard
-	if err := create(t.Context(), s, "s", "ann"); err != nil {
-		t.Fatal(err)
-	}
-	view, err := s.View(t.Context(), "s", Freshness{}, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer view.Close()
-	found, _, err := view.Get(record.Key{Subject: "s", Table: record.Demographics})
-	if err != nil || string(found.Body) != "ann" {
-		t.Errorf("got %q, %v", found.Body, err)
-	}
 }

@@ -6,14 +6,12 @@ import (
 	"fmt"
 	"time"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/shard/readtrace"
 )
 
-// ErrNotLeader means that the node does not lead the shard. Nothing was changed.
-var ErrNotLeader = errors.New("cluster: not the shard's leader")
-
 // errNoResponse means that the presumed leader did not respond. The request is safe to retry.
-var errNoResponse = fmt.Errorf("%w: no response", ErrNotLeader)
+var errNoResponse = fmt.Errorf("%w: no response", base.ErrNotLeader)
 
 const (
 	// LeaderTimeout is how long a request waits for a leader. It allows for one failed election round and fits within
@@ -26,8 +24,6 @@ const (
 	// because a leadership transfer is quick.
 	LeaderPoll = 15 * time.Millisecond
 	leaderSoon = time.Millisecond
-	// readOnlyRetry is the retry delay returned with ErrReadOnly.
-	readOnlyRetry = 5 * time.Second
 	// leaderHints is the number of consecutive leader redirects that are followed without a pause.
 	leaderHints = 3
 )
@@ -40,9 +36,9 @@ func (s *Shard) AtLeader(ctx context.Context, here func(*Replica) error, there f
 	wait, hint, hints, silent := leaderSoon, "", 0, ""
 	for attempt := 0; ; attempt++ {
 		if s.IsRetired() {
-			return ErrMoved
+			return base.ErrMoved
 		}
-		err, leader := ErrNotLeader, hint
+		err, leader := base.ErrNotLeader, hint
 		if leader == "" {
 			leader = s.leaderAt(attempt)
 		}
@@ -63,7 +59,7 @@ func (s *Shard) AtLeader(ctx context.Context, here func(*Replica) error, there f
 		if errors.Is(err, errNoResponse) {
 			silent = leader
 		}
-		if !errors.Is(err, ErrNotLeader) {
+		if !errors.Is(err, base.ErrNotLeader) {
 			return err
 		}
 		if hint = s.hint(leader); hint != "" && hints < leaderHints {
@@ -74,15 +70,15 @@ func (s *Shard) AtLeader(ctx context.Context, here func(*Replica) error, there f
 		if patience == nil { // created lazily, as a timer would dominate the cost of a read
 			patience = s.Host.Clock.Base.After(LeaderTimeout)
 		}
-		if !s.Host.pause(ctx, readtrace.Election, wait, patience) {
-			return Retry(ErrUnavailable, time.Second)
+		if !s.Host.Pause(ctx, readtrace.Election, wait, patience) {
+			return base.Retry(base.ErrUnavailable, time.Second)
 		}
 		wait = min(wait+wait/2, LeaderPoll)
 	}
 }
 
-// pause waits for d before a retry. It returns false if ctx ends or timeout fires first. timeout may be nil.
-func (h *Host) pause(ctx context.Context, cause readtrace.Cause, d time.Duration, timeout <-chan time.Time) bool {
+// Pause waits for d before a retry. It returns false if ctx ends or timeout fires first. timeout may be nil.
+func (h *Host) Pause(ctx context.Context, cause readtrace.Cause, d time.Duration, timeout <-chan time.Time) bool {
 	defer beginWait(ctx, nil, cause, "").end(nil)
 	select {
 	case <-h.Clock.Base.After(d):

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/placement"
 	"vertebra/consensus"
 )
@@ -29,11 +30,11 @@ type transfers struct {
 const transferCooldown = 45 * time.Second
 
 // Transfer transfers leadership to a voter, or to [Replica.Successor] if to is empty. Requests take turns, so if an
-// operator and the planner make the same one, the second gets [ErrNotLeader].
+// operator and the planner make the same one, the second gets [base.ErrNotLeader].
 func (r *Replica) Transfer(ctx context.Context, to string) error { return r.HandOver(ctx, to, 0) }
 
 // KeepLeadership cancels the hand-overs that were planned before a version of the placement. It first waits for one that
-// raft has begun, and returns [ErrNotLeader] if that has succeeded.
+// raft has begun, and returns [base.ErrNotLeader] if that has succeeded.
 func (r *Replica) KeepLeadership(ctx context.Context, version uint64) error {
 	all := &r.AsLeader.Transfers
 	select {
@@ -44,13 +45,13 @@ func (r *Replica) KeepLeadership(ctx context.Context, version uint64) error {
 	defer func() { <-all.turn }()
 	all.kept = max(all.kept, version)
 	if !r.Group().IsLeader() {
-		return ErrNotLeader
+		return base.ErrNotLeader
 	}
 	return nil
 }
 
 // HandOver is like [Replica.Transfer], for a transfer that was planned from a version of the placement, or 0. It returns
-// [ErrNotLeader] if [Replica.KeepLeadership] has cancelled it. It is the only code that starts a raft transfer.
+// [base.ErrNotLeader] if [Replica.KeepLeadership] has cancelled it. It is the only code that starts a raft transfer.
 func (r *Replica) HandOver(ctx context.Context, to string, planned uint64) error {
 	g, all := r.Group(), &r.AsLeader.Transfers
 	term := g.Term()
@@ -64,11 +65,11 @@ func (r *Replica) HandOver(ctx context.Context, to string, planned uint64) error
 	}
 	err := r.checkTarget(ctx, to)
 	if planned != 0 && r.isWorstLinked(to) {
-		err = fmt.Errorf("%w: the preferred leader has lately been silent", ErrStep)
+		err = fmt.Errorf("%w: the preferred leader has lately been silent", base.ErrStep)
 	}
 	cancelled := planned != 0 && planned < all.kept
 	if cancelled || !g.IsLeader() || g.Term() != term {
-		err = ErrNotLeader
+		err = base.ErrNotLeader
 	}
 	if err != nil {
 		<-all.turn
@@ -78,7 +79,7 @@ func (r *Replica) HandOver(ctx context.Context, to string, planned uint64) error
 	go func() { // raft continues if the caller gives up, so the turn and the outcome do not depend on ctx
 		err := g.Membership.Transfer(r.Ctx, to)
 		if errors.Is(err, consensus.ErrNotLeader) || errors.Is(err, raft.ErrLeadershipTransferInProgress) {
-			err = ErrNotLeader // raft has not tried
+			err = base.ErrNotLeader // raft has not tried
 		} else if err != nil {
 			all.Note(to, r.Clock.Base.Now())
 		}
@@ -101,21 +102,21 @@ func (r *Replica) HandOver(ctx context.Context, to string, planned uint64) error
 func (r *Replica) checkTarget(ctx context.Context, to string) error {
 	server, err := placement.ParseServer(to)
 	if err != nil {
-		return fmt.Errorf("%w: no voter can take over leadership", ErrStep)
+		return fmt.Errorf("%w: no voter can take over leadership", base.ErrStep)
 	}
 	if !r.AsLeader.Transfers.May(to, r.Clock.Base.Now()) {
-		return fmt.Errorf("%w: %s recently failed to take over leadership", ErrStep, server.Node)
+		return fmt.Errorf("%w: %s recently failed to take over leadership", base.ErrStep, server.Node)
 	}
 	var claim *CopyClaim // the target's last poll may be from before a restart, so ask it
 	if _, connected := r.Host.Peers.RoundTrip(to); connected {
 		claim = r.fetchClaim(ctx, raft.ServerID(to))
 	}
 	if claim == nil {
-		return fmt.Errorf("%w: %s does not respond", ErrStep, server.Node)
+		return fmt.Errorf("%w: %s does not respond", base.ErrStep, server.Node)
 	}
 	has := r.AsLeader.Matches.In(r.Group().Term(), raft.ServerID(to))
 	if claim.Behind || has+CaughtUpBy < r.Group().LastIndex() {
-		return fmt.Errorf("%w: %s has not caught up", ErrStep, server.Node)
+		return fmt.Errorf("%w: %s has not caught up", base.ErrStep, server.Node)
 	}
 	return nil
 }
@@ -141,9 +142,6 @@ func (t *transfers) Note(to string, now time.Time) {
 	}
 	t.failed[to] = now
 }
-
-// ErrStep means that a step of a move failed and can be retried.
-var ErrStep = errors.New("cluster: raft membership or leadership change failed")
 
 // CaughtUpBy is how many entries a replica may lack and still count as caught up. They fit in one append.
 const CaughtUpBy = 64

@@ -75,7 +75,7 @@ func (h *holder) check(on *reliance) (ahead pending.Snapshot, valid bool) {
 	}
 	r := h.replica
 	since, enough := h.since()
-	now := r.Shard.noteRead()
+	now := r.Shard.NoteRead()
 	if !enough || !lease.Lasts(since, lease.Instant{Own: now}) {
 		h.request(now)
 		return ahead, false
@@ -89,10 +89,10 @@ func (h *holder) check(on *reliance) (ahead pending.Snapshot, valid bool) {
 
 // awaitLogged waits until an entry in the local log is visible, and reports whether that happened in time. If not, the
 // caller needs a read barrier, because the entry may never be committed.
-func (h *holder) awaitLogged(ctx context.Context, f Freshness, index uint64) bool {
+func (h *holder) awaitLogged(ctx context.Context, patience Patience, index uint64) bool {
 	r := h.replica
 	if r.Visible.Load() < index {
-		if !r.mayWait(f) {
+		if !r.mayWait(patience) {
 			return false
 		}
 		bounded, cancel := context.WithTimeout(ctx, leaseWaitTimeout)
@@ -105,9 +105,9 @@ func (h *holder) awaitLogged(ctx context.Context, f Freshness, index uint64) boo
 	return true
 }
 
-// noteRead records a linearizable read, and returns the time. Reads of the control group do not count, because every
+// NoteRead records a linearizable read, and returns the time. Reads of the control group do not count, because every
 // node makes them.
-func (s *Shard) noteRead() time.Time {
+func (s *Shard) NoteRead() time.Time {
 	now := s.Host.Clock.Base.Now()
 	if s.ID != 0 {
 		s.Host.ReadLeases.NoteRead(now)

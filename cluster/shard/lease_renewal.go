@@ -6,6 +6,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"vertebra/cluster/base"
+	"vertebra/cluster/rpc"
 	"vertebra/cluster/shard/lease"
 )
 
@@ -37,7 +39,7 @@ func (t *Table) renewLeases(onlyNew bool) {
 	now := t.Host.pauses.now()
 	byVoter := map[raft.ServerID][]*Replica{}
 	for _, s := range t.Shards() {
-		r := s.openReplica()
+		r := s.Running()
 		if r == nil {
 			continue
 		}
@@ -81,13 +83,13 @@ func (h *holder) beginRenewal(now lease.Instant) []raft.ServerID {
 func (h *Host) requestPromises(voter raft.ServerID, replicas []*Replica) {
 	ctx, cancel := context.WithTimeout(h.Background.Ctx, lease.HolderDuration)
 	defer cancel()
-	ids := make([]ShardID, len(replicas))
+	ids := make([]base.ShardID, len(replicas))
 	for i, r := range replicas {
 		ids[i] = r.ID
 	}
 	promise := lease.Promise{Voter: voter, Asked: h.pauses.now()}
 	var floors []uint64
-	err := h.CallJSON(ctx, string(voter), CallPromise, ids, &floors)
+	err := h.CallJSON(ctx, string(voter), rpc.CallPromise, ids, &floors)
 	if err != nil {
 		return // the other voters may suffice
 	}

@@ -11,7 +11,9 @@ import (
 	"github.com/hashicorp/raft"
 
 	"vertebra/cluster/background"
+	"vertebra/cluster/base"
 	"vertebra/cluster/placement"
+	"vertebra/cluster/rpc"
 	"vertebra/cluster/shard/lease"
 	"vertebra/cluster/shard/leasepolicy"
 	"vertebra/cluster/transfer"
@@ -27,7 +29,7 @@ type leasingEnv struct {
 }
 
 func (*leasingEnv) Leases([]raft.Server) bool        { return true }
-func (*leasingEnv) Leader(ShardID) string            { return "away" }
+func (*leasingEnv) Leader(base.ShardID) string       { return "away" }
 func (*leasingEnv) Loads() map[string]placement.Load { return nil }
 
 func (e *leasingEnv) ShortestRoundTrip(string) (time.Duration, bool) { return e.roundTrip, true }
@@ -35,7 +37,7 @@ func (e *leasingEnv) ShortestRoundTrip(string) (time.Duration, bool) { return e.
 // Call responds to a request for one promise.
 func (e *leasingEnv) Call(context.Context, string, byte, []byte) ([]byte, error) {
 	<-time.After(e.roundTrip)
-	return EncodeResponse([]byte("[1]"), nil)
+	return rpc.EncodeResponse([]byte("[1]"), nil)
 }
 
 func (e *leasingEnv) Stream(ctx context.Context, _ string, _ byte, head []byte) (net.Conn, error) {
@@ -173,7 +175,7 @@ func TestNewLeaderServesNoReadBeforeItsMarker(t *testing.T) {
 		if r.Visible.Load() >= marker {
 			t.Fatal("the leader does not wait for the promises of its previous process")
 		}
-		if report := ReportVisible(r, "away", 0); report.Verdict == StatusOK {
+		if report := ReportVisible(r, "away", 0); report.Verdict == rpc.StatusOK {
 			t.Errorf("a follower may read at entry %d, before the marker at %d", report.Visible, marker)
 		}
 		check(t, r.ReadBarrier(t.Context()))

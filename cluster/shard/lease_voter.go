@@ -6,6 +6,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"vertebra/cluster/base"
+	"vertebra/cluster/rpc"
 	"vertebra/cluster/shard/lease"
 	"vertebra/cluster/shard/leasepolicy"
 	"vertebra/storage/record"
@@ -19,7 +21,7 @@ type voter struct {
 	mu sync.Mutex
 	// started is when the first replica joined its group. It stays zero on a standalone node.
 	started time.Time
-	shards  map[ShardID]*shardPromises
+	shards  map[base.ShardID]*shardPromises
 }
 
 // shardPromises is a voter's state for one shard.
@@ -38,7 +40,7 @@ func (v *voter) start() {
 }
 
 // of returns a shard's state. The caller must hold v.mu.
-func (v *voter) of(id ShardID) *shardPromises {
+func (v *voter) of(id base.ShardID) *shardPromises {
 	if v.shards[id] == nil {
 		v.shards[id] = &shardPromises{Promises: lease.Promises{Started: v.started}}
 	}
@@ -46,14 +48,14 @@ func (v *voter) of(id ShardID) *shardPromises {
 }
 
 // holders returns the servers that have a promise for a shard.
-func (v *voter) holders(id ShardID) lease.Holders {
+func (v *voter) holders(id base.ShardID) lease.Holders {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.of(id).Holders(v.clock.Now())
 }
 
 // heed records the objections of a shard's leader.
-func (v *voter) heed(id ShardID, objections []leasepolicy.Objection) {
+func (v *voter) heed(id base.ShardID, objections []leasepolicy.Objection) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.of(id).refusals.Note(objections, v.clock.Now())
@@ -81,7 +83,7 @@ func hasMetLeader(r *Replica) bool { return r.asFollower.freshAt.Load() != nil |
 // HandlePromise handles CallPromise. For each shard it returns a floor, or 0 for a refusal. The node's [Kernel] mark
 // follows, if it has one.
 func (t *Table) HandlePromise(from raft.ServerID, body []byte) ([]byte, error) {
-	return HandleJSON(body, func(ids []ShardID) ([]uint64, error) {
+	return rpc.HandleJSON(body, func(ids []base.ShardID) ([]uint64, error) {
 		floors := t.promiseEach(from, ids)
 		if kernel := t.Host.pauses.machine.Kernel; kernel != nil {
 			return append(floors, kernel.Mark()), nil
@@ -91,7 +93,7 @@ func (t *Table) HandlePromise(from raft.ServerID, body []byte) ([]byte, error) {
 }
 
 // promiseEach makes a promise to a server for each of some shards, and returns their floors.
-func (t *Table) promiseEach(to raft.ServerID, ids []ShardID) []uint64 {
+func (t *Table) promiseEach(to raft.ServerID, ids []base.ShardID) []uint64 {
 	floors := make([]uint64, len(ids), len(ids)+1)
 	roundTrip, _ := t.Host.Peers.ShortestRoundTrip(string(to))
 	if !t.Host.ReadLeases.Honoured() || roundTrip > leasepolicy.MaxRoundTrip {
@@ -102,7 +104,7 @@ func (t *Table) promiseEach(to raft.ServerID, ids []ShardID) []uint64 {
 		return floors
 	}
 	for i, id := range ids {
-		r := t.ShardByID(id).openReplica()
+		r := t.ShardByID(id).Running()
 		if r == nil || !hasMetLeader(r) {
 			continue
 		}
@@ -115,7 +117,7 @@ func (t *Table) promiseEach(to raft.ServerID, ids []ShardID) []uint64 {
 
 // AppendHolders appends a group's holders to an acknowledgement. An empty name stands for unknown holders.
 func (h *Host) AppendHolders(b []byte, group uint32) []byte {
-	holders := h.voter.holders(ShardID(group))
+	holders := h.voter.holders(base.ShardID(group))
 	if holders.Unknown {
 		b = record.AppendBytes(b, "")
 	}

@@ -7,6 +7,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"vertebra/cluster/base"
+	"vertebra/cluster/rpc"
 	"vertebra/cluster/shard/lease"
 	"vertebra/cluster/shard/leasepolicy"
 	"vertebra/consensus/pacing"
@@ -17,7 +19,7 @@ const holdersTimeout = time.Second
 
 // holdersQuery gives a voter the objections of a shard's leader, and asks for its holders.
 type holdersQuery struct {
-	Shard      ShardID                 `json:"shard"`
+	Shard      base.ShardID            `json:"shard"`
 	Term       uint64                  `json:"term"`
 	Objections []leasepolicy.Objection `json:"objections,omitempty"`
 	// replica is the leader, and match the voter's match index before the query was sent.
@@ -78,7 +80,7 @@ func (w *holderWatch) ask(voter raft.ServerID, queries []holdersQuery) {
 	ctx, cancel := context.WithTimeout(w.host.Background.Ctx, holdersTimeout)
 	defer cancel()
 	var lists []lease.Holders
-	err := w.host.CallJSON(ctx, string(voter), CallHolders, queries, &lists)
+	err := w.host.CallJSON(ctx, string(voter), rpc.CallHolders, queries, &lists)
 	if err != nil {
 		return // the next review asks again
 	}
@@ -90,10 +92,10 @@ func (w *holderWatch) ask(voter raft.ServerID, queries []holdersQuery) {
 
 // HandleHolders handles CallHolders. It ignores a leader that has been deposed.
 func (t *Table) HandleHolders(body []byte) ([]byte, error) {
-	return HandleJSON(body, func(queries []holdersQuery) ([]lease.Holders, error) {
+	return rpc.HandleJSON(body, func(queries []holdersQuery) ([]lease.Holders, error) {
 		lists := make([]lease.Holders, len(queries))
 		for i, q := range queries {
-			r := t.ShardByID(q.Shard).openReplica()
+			r := t.ShardByID(q.Shard).Running()
 			if r == nil || r.Group().Term() != q.Term {
 				lists[i].Unknown = true
 				continue

@@ -1,5 +1,7 @@
 package shard
 
+import "vertebra/cluster/base"
+
 // TrimLog deletes the log below the garbage collection floor, which every replica that can catch up from the log has
 // passed. It returns the errors of the group's TrimBefore. The replica must have joined its group.
 func (r *Replica) TrimLog() error {
@@ -11,7 +13,7 @@ func (r *Replica) TrimLog() error {
 	}
 	r.life.RUnlock()
 	if closed {
-		return ErrNoReplica
+		return base.ErrNoReplica
 	}
 	defer r.work.Done()
 	return r.Group().Compactor.TrimBefore(r.State.Floor())

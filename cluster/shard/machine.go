@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"vertebra/cluster/background"
+	"vertebra/cluster/rpc"
 	"vertebra/consensus"
 	"vertebra/storage"
 	"vertebra/storage/record"
@@ -176,7 +177,7 @@ func SnapshotMeta(state *storage.Shard) ([]byte, error) {
 func (m machine) Restore(meta []byte) error {
 	atLeast, n := binary.Uvarint(meta)
 	if n <= 0 {
-		return fmt.Errorf("%w: snapshot of shard %d", ErrPeerCodec, m.replica.ID)
+		return fmt.Errorf("%w: snapshot of shard %d", rpc.ErrPeerCodec, m.replica.ID)
 	}
 	return m.replica.ReplaceState(atLeast)
 }

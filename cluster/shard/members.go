@@ -6,6 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
@@ -17,13 +18,13 @@ import (
 func ChangeMembers(ctx context.Context, r *Replica, at uint64, change func(at uint64) error) error {
 	members := leaseLog(r).Members
 	if at != 0 && at != members.Index {
-		return fmt.Errorf("%w: the members have changed", ErrStep)
+		return fmt.Errorf("%w: the members have changed", base.ErrStep)
 	}
 	if !members.IsVisible(r.Visible.Load()) {
 		proposeMarker(ctx, r)
 	}
 	if !members.IsVisible(r.Visible.Load()) {
-		return fmt.Errorf("%w: the previous change is not visible yet", ErrStep)
+		return fmt.Errorf("%w: the previous change is not visible yet", base.ErrStep)
 	}
 	err := change(members.Index)
 	r.Host.Background.Run(func() { proposeMarker(r.Ctx, r) }) // a change that has timed out may still be in the log
@@ -56,5 +57,5 @@ func (r *Replica) Promote(ctx context.Context, server string, at uint64) error {
 			return r.Group().Membership.AddVoter(ctx, server, string(of.Address), at)
 		}
 	}
-	return ErrNoSuchNode
+	return base.ErrNoSuchNode
 }

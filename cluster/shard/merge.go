@@ -9,7 +9,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/placement"
+	"vertebra/cluster/rpc"
 	"vertebra/consensus"
 	"vertebra/consensus/pacing"
 	"vertebra/storage"
@@ -22,7 +24,7 @@ import (
 type PlannedMerge struct {
 	// Generation belongs to the absorbed shard, and IntoGeneration to the surviving shard Into.
 	Generation, IntoGeneration uint32
-	Into                       ShardID
+	Into                       base.ShardID
 	// Moving means that a replica of either shard is being moved.
 	Moving bool
 }
@@ -32,8 +34,8 @@ const MaxLogGap = placement.MaxLogGap
 
 // MergeRequest asks a node whether it is ready for the next step of the merge of Shard into another.
 type MergeRequest struct {
-	Shard ShardID `json:"shard"`
-	Into  ShardID `json:"into"`
+	Shard base.ShardID `json:"shard"`
+	Into  base.ShardID `json:"into"`
 	// Frozen is the log index at which Shard was frozen; 0 asks whether it may be.
 	Frozen uint64 `json:"frozen,omitempty"`
 	// Generation and IntoGeneration are the generations required for the freeze. The leader of Into also extends its
@@ -48,7 +50,7 @@ type MergeRequest struct {
 // flushes in both phases so that the second flush, which blocks requests, is short.
 func (t *Table) HandleMerge(ctx context.Context, q MergeRequest) (ready bool, err error) {
 	var both [2]*Replica
-	for i, id := range []ShardID{q.Shard, q.Into} {
+	for i, id := range []base.ShardID{q.Shard, q.Into} {
 		if s := t.ShardByID(id); s != nil {
 			both[i] = s.Local()
 		}
@@ -142,7 +144,7 @@ func (r *Replica) CheckMergeReady(ctx context.Context, servers []raft.Server, q 
 			if string(of.ID) == r.Server {
 				ready, err = r.Shard.table.HandleMerge(ctx, q)
 			} else {
-				err = r.Host.CallJSON(ctx, string(of.ID), CallMerge, q, &ready)
+				err = r.Host.CallJSON(ctx, string(of.ID), rpc.CallMerge, q, &ready)
 			}
 			responses <- resp{of, ready && err == nil}
 		})
@@ -187,7 +189,7 @@ const freezeTimeout = 2 * time.Second
 
 // awaitFrozen waits up to freezeTimeout for the local replica of the absorbed shard, if any, to freeze.
 func (r *Replica) awaitFrozen(merge record.Merge) {
-	other := r.Shard.table.ShardByID(ShardID(merge.With))
+	other := r.Shard.table.ShardByID(base.ShardID(merge.With))
 	for late := r.Clock.Base.Now().Add(freezeTimeout); other != nil && !r.Clock.Base.Now().After(late); {
 		if held := other.Local(); held == nil || held.feed.fed.Load() >= merge.Frozen {
 			return
@@ -204,7 +206,7 @@ func (r *Replica) showFrozen(visible uint64) {
 	if b.MergeTarget == 0 || visible < b.FrozenAt || r.Shard.table == nil || r.reshaping.shownFrozen.Swap(true) {
 		return
 	}
-	if s := r.Shard.table.ShardByID(ShardID(b.MergeTarget)); s != nil {
+	if s := r.Shard.table.ShardByID(base.ShardID(b.MergeTarget)); s != nil {
 		if into := s.Local(); into != nil {
 			into.Jobs.Wake()
 		}
@@ -219,7 +221,7 @@ func (r *Replica) FrozenNeighbour() *Replica {
 	}
 	for _, s := range r.Shard.table.Shards() {
 		if other := s.Local(); other != nil && other.reshaping.shownFrozen.Load() {
-			if b := other.State.Bounds(); ShardID(b.MergeTarget) == r.ID && r.Host.Store.Has(other.State.ID()) {
+			if b := other.State.Bounds(); base.ShardID(b.MergeTarget) == r.ID && r.Host.Store.Has(other.State.ID()) {
 				return other
 			}
 		}
@@ -232,7 +234,7 @@ func (r *Replica) FrozenNeighbour() *Replica {
 // which delivers all claims together.
 func (r *Replica) routeMerge(b *storage.Bounds) {
 	routes := r.Shard.table.routes.Load()
-	own, took := routes.claim(r.ID), routes.claim(ShardID(b.Absorbed))
+	own, took := routes.Claim(r.ID), routes.Claim(base.ShardID(b.Absorbed))
 	merged := Claim{r.ID, max(own.Generation, took.Generation) + 1, min(own.Low, took.Low), max(own.High, took.High)}
 	if took != (Claim{}) && merged == ClaimOf(r.ID, b) {
 		r.Shard.table.ApplyClaims(merged)
@@ -241,5 +243,5 @@ func (r *Replica) routeMerge(b *storage.Bounds) {
 
 // NeedsFrozenState reports whether the replica still needs the frozen state in order to apply a merge from its log.
 func (r *Replica) NeedsFrozenState(frozen *storage.Shard) bool {
-	return ShardID(frozen.Bounds().MergeTarget) == r.ID && !r.reshaping.wantsCopy.Load() && !r.Shard.IsRetired()
+	return base.ShardID(frozen.Bounds().MergeTarget) == r.ID && !r.reshaping.wantsCopy.Load() && !r.Shard.IsRetired()
 }

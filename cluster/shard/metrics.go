@@ -3,28 +3,25 @@ package shard
 import (
 	"context"
 	"strconv"
-	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard/readtrace"
 	"vertebra/consensus"
 )
 
-// Metrics holds a node's metrics for reads, searches, snapshot transfers and raft.
+// Metrics holds a node's metrics for leases, failover, snapshot transfers and raft.
 type Metrics struct {
-	by                      *prometheus.CounterVec
-	here, near, far, hedged prometheus.Counter
-	leased, suspended       prometheus.Counter
-	failovers               prometheus.Counter
-	withdrawn, elected      *prometheus.CounterVec
-	detours, slowApplies    *prometheus.CounterVec
-	pulledBytes             *prometheus.GaugeVec
-	fsync, apply, proof     *prometheus.HistogramVec
-	pack                    *prometheus.HistogramVec
-	views                   atomic.Uint64 // views opened locally
+	leased, suspended    prometheus.Counter
+	failovers            prometheus.Counter
+	withdrawn, elected   *prometheus.CounterVec
+	detours, slowApplies *prometheus.CounterVec
+	pulledBytes          *prometheus.GaugeVec
+	fsync, apply, proof  *prometheus.HistogramVec
+	pack                 *prometheus.HistogramVec
 }
 
 // newMetrics creates the metrics without registering them.
@@ -34,14 +31,7 @@ func newMetrics() Metrics {
 	histogram := func(name, help string, buckets []float64) *prometheus.HistogramVec {
 		return prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: name, Help: help, Buckets: buckets}, []string{"shard"})
 	}
-	by := prometheus.NewCounterVec(prometheus.CounterOpts{
-		Name: "vertebra_cluster_readings_total", Help: "Reads by where they were served: on this node (here), in its data centre (near) or in another (far).",
-	}, []string{"answered"})
 	return Metrics{
-		by: by, here: by.WithLabelValues("here"), near: by.WithLabelValues("near"), far: by.WithLabelValues("far"),
-		hedged: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "vertebra_cluster_hedged_reads_total", Help: "Reads that were also sent to a second replica.",
-		}),
 		leased: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "vertebra_cluster_leased_readings_total", Help: "Linearizable reads and shard searches served under a read lease, without contacting another node.",
 		}),
@@ -77,13 +67,10 @@ func newMetrics() Metrics {
 	}
 }
 
-// LocalViews returns the number of views that have been opened on local replicas.
-func (c *Metrics) LocalViews() uint64 { return c.views.Load() }
-
 // Collectors returns the metrics for registration.
 func (c *Metrics) Collectors() []prometheus.Collector {
 	return []prometheus.Collector{
-		c.fsync, c.apply, c.proof, c.pack, c.by, c.hedged, c.leased, c.suspended, c.failovers,
+		c.fsync, c.apply, c.proof, c.pack, c.leased, c.suspended, c.failovers,
 		c.pulledBytes, c.slowApplies, c.withdrawn, c.elected, c.detours,
 	}
 }
@@ -131,17 +118,8 @@ func (c *Metrics) countWithdrawal(server string) {
 	}
 }
 
-// countRemote counts a read served by another node.
-func (h *Host) countRemote(server string) {
-	if h.CentreOfServer(server) == h.DataCentre {
-		h.Counts.near.Inc()
-		return
-	}
-	h.Counts.far.Inc()
-}
-
 // observers returns the callbacks that record a raft group's metrics.
-func (c *Metrics) observers(id ShardID) consensus.Observers {
+func (c *Metrics) observers(id base.ShardID) consensus.Observers {
 	shard := strconv.Itoa(int(id))
 	fsync, apply := c.fsync.WithLabelValues(shard), c.apply.WithLabelValues(shard)
 	proof, pack := c.proof.WithLabelValues(shard), c.pack.WithLabelValues(shard)

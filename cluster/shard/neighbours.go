@@ -91,7 +91,7 @@ func (t *Table) findNeighbours(again bool) {
 	h := t.Host
 	var voters []raft.ServerID
 	for _, s := range t.Shards() {
-		r := s.openReplica()
+		r := s.Running()
 		if r == nil {
 			continue
 		}

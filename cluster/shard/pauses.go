@@ -94,7 +94,7 @@ func (t *Table) ClockFault() ClockFault {
 	}
 	for _, s := range t.Shards() {
 		// The control group's voters may be elsewhere without any effect on reads of patients.
-		if r := s.openReplica(); r != nil && s.ID != 0 && !g.covers(r) && g.neighbours.lacksVoterOf(r) {
+		if r := s.Running(); r != nil && s.ID != 0 && !g.covers(r) && g.neighbours.lacksVoterOf(r) {
 			return PausesUnseen
 		}
 	}

@@ -5,32 +5,33 @@ import (
 	"errors"
 	"slices"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/shard/readtrace"
 	"vertebra/consensus"
 	"vertebra/storage/record"
 )
 
-// proposal is a command on its way to the log, and then its result.
-type proposal struct {
-	command record.Command
-	result  record.Result
-	err     error
+// Proposal is a command on its way to the log, and then its result.
+type Proposal struct {
+	Command record.Command
+	Result  record.Result
+	Err     error
 }
 
 // Propose replicates a command and returns its result once it is visible on the leader.
 func (s *Shard) Propose(ctx context.Context, command record.Command) (record.Result, error) {
-	p := &proposal{command: command}
-	s.propose(ctx, []*proposal{p}, Turn{})
-	return p.result, p.err
+	p := &Proposal{Command: command}
+	s.ProposeAll(ctx, []*Proposal{p}, Turn{})
+	return p.Result, p.Err
 }
 
-// propose takes proposals to the leader and sets their results. It overwrites the slice. It releases t, even if t was
+// ProposeAll takes proposals to the leader and sets their results. It overwrites the slice. It releases t, even if t was
 // granted by a former leader.
-func (s *Shard) propose(ctx context.Context, open []*proposal, t Turn) {
+func (s *Shard) ProposeAll(ctx context.Context, open []*Proposal, t Turn) {
 	keepRedirected := func() error {
-		open = slices.DeleteFunc(open, func(p *proposal) bool { return !errors.Is(p.err, ErrNotLeader) })
+		open = slices.DeleteFunc(open, func(p *Proposal) bool { return !errors.Is(p.Err, base.ErrNotLeader) })
 		if len(open) > 0 {
-			return ErrNotLeader
+			return base.ErrNotLeader
 		}
 		return nil
 	}
@@ -41,25 +42,25 @@ func (s *Shard) propose(ctx context.Context, open []*proposal, t Turn) {
 		},
 		func(leader string) error {
 			s.forward(ctx, leader, open, t.at(leader))
-			if open[0].err == nil && t.Server == leader {
+			if open[0].Err == nil && t.Server == leader {
 				t = Turn{} // the leader released it
 			}
 			return keepRedirected()
 		})
 	for _, p := range open {
-		p.err = err
+		p.Err = err
 	}
-	s.endTurn(t)
+	s.EndTurn(t)
 }
 
 // proposeLocal stamps commands with the cluster time and replicates them. from is their data centre of origin.
-func (r *Replica) proposeLocal(ctx context.Context, all []*proposal, from string) {
+func (r *Replica) proposeLocal(ctx context.Context, all []*Proposal, from string) {
 	ctx, hop := r.Shard.StartSpan(ctx, SpanPropose)
 	r.AsLeader.Origins.Count(from, len(all), r.Clock.Base.Now())
 	ctx, done := r.UntilStuck(ctx)
 	defer done()
 	held := r.AsLeader.eventsHeld.Load()
-	if held != nil && slices.ContainsFunc(all, func(p *proposal) bool { return isHeld(p.command) }) {
+	if held != nil && slices.ContainsFunc(all, func(p *Proposal) bool { return isHeld(p.Command) }) {
 		wait := beginWait(ctx, nil, readtrace.Resharding, "")
 		<-*held // a second at most
 		wait.end(nil)
@@ -67,8 +68,8 @@ func (r *Replica) proposeLocal(ctx context.Context, all []*proposal, from string
 	entries := make([]consensus.Proposal, 0, len(all))
 	for _, p := range all {
 		var entry consensus.Proposal
-		entry, p.err = r.prepare(&p.command)
-		if p.err == nil {
+		entry, p.Err = r.prepare(&p.Command)
+		if p.Err == nil {
 			entry.Measure = hop.On() && len(entries) == 0
 			entries = append(entries, entry)
 		}
@@ -77,13 +78,13 @@ func (r *Replica) proposeLocal(ctx context.Context, all []*proposal, from string
 	responses := r.Group().ProposeAll(ctx, entries)
 	wait.end(nil)
 	for _, p := range all {
-		if p.err == nil {
+		if p.Err == nil {
 			hop.Stages(responses[0].Stages)
-			p.result, p.err = r.awaitResult(ctx, responses[0])
+			p.Result, p.Err = r.awaitResult(ctx, responses[0])
 			responses = responses[1:]
 		}
 	}
-	hop.End(all[0].err)
+	hop.End(all[0].Err)
 }
 
 // prepare validates, timestamps and encodes a command.
@@ -92,12 +93,12 @@ func (r *Replica) prepare(command *record.Command) (p consensus.Proposal, err er
 		return p, err
 	}
 	if r.State.Bounds().MergeTarget != 0 && command.Kind != record.KindMarker {
-		return p, ErrMoved
+		return p, base.ErrMoved
 	}
 	if command.Kind == record.KindMutation {
 		if err := r.State.CheckMutation(&command.Mutation); err != nil {
-			if hasMoved(r.State.Bounds(), command.Mutation.Subject.Slot()) {
-				return p, ErrMoved
+			if HasMoved(r.State.Bounds(), command.Mutation.Subject.Slot()) {
+				return p, base.ErrMoved
 			}
 			return p, err // applying it would halt every replica
 		}
@@ -116,7 +117,7 @@ func (r *Replica) awaitResult(ctx context.Context, resp consensus.ProposalResult
 	r.AsLeader.led.Add(1)
 	result := resp.Result.(record.Result)
 	if err := r.awaitVisible(ctx, max(result.Index, result.ReplayIndex), readtrace.LeaseHolders); err != nil {
-		return record.Result{}, errors.Join(ErrOutcomeUnknown, err)
+		return record.Result{}, errors.Join(base.ErrOutcomeUnknown, err)
 	}
 	return result, nil
 }
@@ -130,23 +131,23 @@ func (r *Replica) checkAccepting(kind record.Kind) error {
 	case kind != record.KindMutation:
 		return nil
 	case r.Clock.others.Load() == nil && !r.Group().Leadership.IsSoleVoter():
-		return ErrNotLeader // the local clock is unverified; the caller retries
+		return base.ErrNotLeader // the local clock is unverified; the caller retries
 	case r.ID == 0, !r.Host.Disk.IsReadOnly():
 		return nil
 	case r.Successor().ID == "":
-		return Retry(ErrReadOnly, readOnlyRetry)
+		return base.Retry(base.ErrReadOnly, base.ReadOnlyRetry)
 	}
-	return ErrNotLeader
+	return base.ErrNotLeader
 }
 
 // redirectIfStuck converts the error of a proposal that was withdrawn from a stuck or closed replica to ErrNotLeader, so that
 // the caller retries at another leader.
 func (r *Replica) redirectIfStuck(err error) error {
-	if errors.Is(r.NoReplicaIfClosed(err), ErrNoReplica) && !errors.Is(err, ErrOutcomeUnknown) {
-		return ErrNotLeader
+	if errors.Is(r.NoReplicaIfClosed(err), base.ErrNoReplica) && !errors.Is(err, base.ErrOutcomeUnknown) {
+		return base.ErrNotLeader
 	}
-	if r.IsStuck() && !errors.Is(err, ErrOutcomeUnknown) && errors.Is(err, context.Canceled) {
-		return ErrNotLeader
+	if r.IsStuck() && !errors.Is(err, base.ErrOutcomeUnknown) && errors.Is(err, context.Canceled) {
+		return base.ErrNotLeader
 	}
 	return err
 }

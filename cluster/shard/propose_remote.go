@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"vertebra/cluster/base"
+	"vertebra/cluster/rpc"
 	"vertebra/consensus/transport"
 	"vertebra/storage/record"
 )
@@ -16,18 +18,18 @@ import (
 // commands, and its response is a status followed by the list of theirs.
 
 // maxForwardBytes limits a list of commands. It leaves room for a length, and for the header of a relayed call.
-const maxForwardBytes = MaxCallBytes - 1<<10
+const maxForwardBytes = rpc.MaxCallBytes - 1<<10
 
 // forward sends proposals to a remote leader, in one message if they fit, and sets their results. A command carries its
 // preconditions, so the leader needs neither the original request nor the caller's identity.
-func (s *Shard) forward(ctx context.Context, leader string, all []*proposal, turn uint64) {
+func (s *Shard) forward(ctx context.Context, leader string, all []*Proposal, turn uint64) {
 	kind, req, count := encodeProposals(s.ID, all, turn)
 	if rest := all[count:]; len(rest) > 0 {
 		var sending sync.WaitGroup
 		defer sending.Wait()
 		sending.Go(func() { s.forward(ctx, leader, rest, 0) })
 	}
-	if !slices.ContainsFunc(all[:count], func(p *proposal) bool { return p.err == nil }) {
+	if !slices.ContainsFunc(all[:count], func(p *Proposal) bool { return p.Err == nil }) {
 		return
 	}
 	relay := s.Host.Relay(leader)
@@ -37,19 +39,19 @@ func (s *Shard) forward(ctx context.Context, leader string, all []*proposal, tur
 	body, err := s.proposalStatus(resp, err)
 	list := record.Decoder{Rest: body}
 	for _, p := range all[:count] {
-		if p.err != nil {
+		if p.Err != nil {
 			continue // it was not sent
 		}
-		p.err = err
-		if err == nil && kind == CallProposeAll {
-			body, p.err = s.proposalStatus(list.Bytes(), nil)
+		p.Err = err
+		if err == nil && kind == rpc.CallProposeAll {
+			body, p.Err = s.proposalStatus(list.Bytes(), nil)
 		}
-		if p.err != nil {
+		if p.Err != nil {
 			continue
 		}
-		p.result, p.err = decodeResult(body)
-		if p.err != nil {
-			p.err = errors.Join(ErrOutcomeUnknown, p.err)
+		p.Result, p.Err = decodeResult(body)
+		if p.Err != nil {
+			p.Err = errors.Join(base.ErrOutcomeUnknown, p.Err)
 		}
 	}
 }
@@ -59,11 +61,11 @@ func (s *Shard) forward(ctx context.Context, leader string, all []*proposal, tur
 func (s *Shard) proposalStatus(resp []byte, err error) ([]byte, error) {
 	switch {
 	case errors.Is(err, transport.ErrPeerDown):
-		return nil, ErrNotLeader
+		return nil, base.ErrNotLeader
 	case errors.Is(err, transport.ErrPeerBusy):
-		return nil, Retry(ErrOverloaded, time.Second)
+		return nil, base.Retry(base.ErrOverloaded, time.Second)
 	case err != nil, len(resp) == 0:
-		return nil, errors.Join(ErrOutcomeUnknown, err)
+		return nil, errors.Join(base.ErrOutcomeUnknown, err)
 	}
 	return resp[1:], s.ResponseError(resp)
 }
@@ -72,24 +74,24 @@ func (s *Shard) proposalStatus(resp []byte, err error) ([]byte, error) {
 func (s *Shard) HandlePropose(ctx context.Context, from string, kind byte, body []byte) ([]byte, error) {
 	all, turn, err := decodeProposals(kind, body)
 	defer s.FinishTurn(turn)
-	if errors.Is(err, ErrPeerCodec) {
+	if errors.Is(err, rpc.ErrPeerCodec) {
 		return nil, err
 	}
 	if err != nil {
-		return EncodeResponse(nil, err)
+		return rpc.EncodeResponse(nil, err)
 	}
 	r := s.LocalLeader()
 	if r == nil {
 		return s.NotLeaderResponse(), nil
 	}
 	r.proposeLocal(ctx, all, from)
-	list := []byte{byte(StatusOK)}
+	list := []byte{byte(rpc.StatusOK)}
 	for _, p := range all {
-		resp, _ := EncodeResponse(appendResult(nil, p.result), p.err)
-		if errors.Is(p.err, ErrNotLeader) {
+		resp, _ := rpc.EncodeResponse(appendResult(nil, p.Result), p.Err)
+		if errors.Is(p.Err, base.ErrNotLeader) {
 			resp = s.NotLeaderResponse()
 		}
-		if kind == CallPropose {
+		if kind == rpc.CallPropose {
 			return resp, nil
 		}
 		list = record.AppendBytes(list, resp)
@@ -99,44 +101,97 @@ func (s *Shard) HandlePropose(ctx context.Context, from string, kind byte, body 
 
 // encodeProposals returns the call for the first count proposals. It omits any that it cannot encode, and sets their
 // errors.
-func encodeProposals(id ShardID, all []*proposal, turn uint64) (kind byte, req []byte, count int) {
+func encodeProposals(id base.ShardID, all []*Proposal, turn uint64) (kind byte, req []byte, count int) {
 	req = binary.AppendUvarint(nil, uint64(id))
 	if len(all) == 1 {
-		req, all[0].err = all[0].command.AppendBinary(binary.AppendUvarint(req, turn))
-		return CallPropose, req, 1
+		req, all[0].Err = all[0].Command.AppendBinary(binary.AppendUvarint(req, turn))
+		return rpc.CallPropose, req, 1
 	}
 	var encoded []byte
 	for i, p := range all {
-		encoded, p.err = p.command.AppendBinary(encoded[:0])
+		encoded, p.Err = p.Command.AppendBinary(encoded[:0])
 		if i > 0 && len(req)+len(encoded) > maxForwardBytes {
-			return CallProposeAll, req, i
+			return rpc.CallProposeAll, req, i
 		}
-		if p.err == nil {
+		if p.Err == nil {
 			req = record.AppendBytes(req, encoded)
 		}
 	}
-	return CallProposeAll, req, len(all)
+	return rpc.CallProposeAll, req, len(all)
 }
 
 // decodeProposals is the inverse of encodeProposals, for the part after the shard ID. It returns at least one proposal.
-func decodeProposals(kind byte, body []byte) (all []*proposal, turn uint64, err error) {
+func decodeProposals(kind byte, body []byte) (all []*Proposal, turn uint64, err error) {
 	c := record.Decoder{Rest: body}
 	for len(all) == 0 || len(c.Rest) > 0 {
 		var encoded []byte
-		if kind == CallPropose {
+		if kind == rpc.CallPropose {
 			turn = c.Uvarint()
 			encoded, c.Rest = c.Rest, nil
 		} else {
 			encoded = c.Bytes()
 		}
 		if c.Bad {
-			return nil, 0, ErrPeerCodec
+			return nil, 0, rpc.ErrPeerCodec
 		}
 		command, err := record.DecodeCommand(encoded)
 		if err != nil {
 			return nil, turn, err
 		}
-		all = append(all, &proposal{command: command})
+		all = append(all, &Proposal{Command: command})
 	}
 	return all, turn, nil
+}
+
+// appendResult encodes the result of a proposal.
+func appendResult(b []byte, r record.Result) []byte {
+	b = binary.AppendUvarint(b, r.Index)
+	b = binary.AppendUvarint(b, uint64(r.Ordinal))
+	b = binary.AppendUvarint(b, r.ReplayIndex)
+	switch {
+	case r.Conflict != nil:
+		// The conflicting key is omitted, since the caller just retries.
+		return binary.AppendUvarint(append(b, 'c'), r.Conflict.CurrentVersion)
+	case r.Replay != nil:
+		return r.Replay.AppendBinary(append(b, 'r'))
+	}
+	return append(b, 'd')
+}
+
+// decodeResult is the inverse of appendResult.
+func decodeResult(b []byte) (r record.Result, err error) {
+	var ordinal uint64
+	for _, field := range []*uint64{&r.Index, &ordinal, &r.ReplayIndex} {
+		v, n := binary.Uvarint(b)
+		if n <= 0 {
+			return record.Result{}, rpc.ErrPeerCodec
+		}
+		*field, b = v, b[n:]
+	}
+	r.Ordinal = int(ordinal)
+	if len(b) == 0 {
+		return record.Result{}, rpc.ErrPeerCodec
+	}
+	kind, b := b[0], b[1:]
+	switch kind {
+	case 'd':
+		if len(b) != 0 {
+			return record.Result{}, rpc.ErrPeerCodec
+		}
+	case 'c':
+		have, n := binary.Uvarint(b)
+		if n <= 0 || n != len(b) {
+			return record.Result{}, rpc.ErrPeerCodec
+		}
+		r.Conflict = &record.Conflict{CurrentVersion: have}
+	case 'r':
+		outcome, err := record.DecodeOutcome(b)
+		if err != nil {
+			return record.Result{}, errors.Join(rpc.ErrPeerCodec, err)
+		}
+		r.Replay = &outcome
+	default:
+		return record.Result{}, rpc.ErrPeerCodec
+	}
+	return r, nil
 }

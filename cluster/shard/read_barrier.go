@@ -5,6 +5,8 @@ import (
 	"encoding/binary"
 	"errors"
 
+	"vertebra/cluster/base"
+	"vertebra/cluster/rpc"
 	"vertebra/cluster/shard/readtrace"
 )
 
@@ -13,7 +15,7 @@ import (
 func (r *Replica) ReadBarrier(ctx context.Context) error {
 	began := r.Clock.Base.Now()
 	if r.Established() && !r.IsStuck() { // fast path, which allocates no closure
-		if _, err := r.ConfirmLeadership(ctx); !errors.Is(err, ErrNotLeader) {
+		if _, err := r.ConfirmLeadership(ctx); !errors.Is(err, base.ErrNotLeader) {
 			return err
 		}
 	}
@@ -81,24 +83,24 @@ func (r *Replica) catchUp(ctx context.Context, leader string) error {
 
 // FetchReadIndex has the leader confirm its leadership and return its visible index.
 func (s *Shard) FetchReadIndex(ctx context.Context, leader string) (uint64, error) {
-	resp, err := s.Host.Peers.Call(ctx, leader, CallProve, binary.AppendUvarint(nil, uint64(s.ID)))
+	resp, err := s.Host.Peers.Call(ctx, leader, rpc.CallProve, binary.AppendUvarint(nil, uint64(s.ID)))
 	if err != nil || len(resp) == 0 {
-		return 0, ErrNotLeader // safe to retry, possibly at another leader
+		return 0, base.ErrNotLeader // safe to retry, possibly at another leader
 	}
 	if err := s.ResponseError(resp); err != nil {
 		return 0, err
 	}
 	visible, n := binary.Uvarint(resp[1:])
 	if n <= 0 {
-		return 0, ErrPeerCodec
+		return 0, rpc.ErrPeerCodec
 	}
 	return visible, nil
 }
 
 // ResponseError converts a response's status byte to an error, and records the leader hint that comes with ErrNotLeader.
 func (s *Shard) ResponseError(resp []byte) error {
-	err := RPCStatus(resp[0]).err()
-	if errors.Is(err, ErrNotLeader) {
+	err := rpc.Status(resp[0]).Err()
+	if errors.Is(err, base.ErrNotLeader) {
 		s.SetLeaderHint(string(resp[1:]))
 	}
 	return err
@@ -111,10 +113,22 @@ func (s *Shard) HandleProve(ctx context.Context) ([]byte, error) {
 		return s.NotLeaderResponse(), nil
 	}
 	if _, err := r.ConfirmLeadership(ctx); err != nil {
-		if errors.Is(err, ErrNotLeader) {
+		if errors.Is(err, base.ErrNotLeader) {
 			return s.NotLeaderResponse(), nil
 		}
-		return EncodeResponse(nil, err)
+		return rpc.EncodeResponse(nil, err)
 	}
-	return EncodeResponse(binary.AppendUvarint(nil, r.Visible.Load()), nil)
+	return rpc.EncodeResponse(binary.AppendUvarint(nil, r.Visible.Load()), nil)
+}
+
+// VisibleNow returns the leader's visible index after confirming its leadership.
+func (s *Shard) VisibleNow(ctx context.Context) (visible uint64, err error) {
+	err = s.AtLeader(ctx,
+		func(r *Replica) error {
+			_, err := r.ConfirmLeadership(ctx)
+			visible = r.Visible.Load()
+			return err
+		},
+		func(leader string) (err error) { visible, err = s.FetchReadIndex(ctx, leader); return err })
+	return visible, err
 }

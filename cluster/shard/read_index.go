@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/shard/lease"
 	"vertebra/cluster/shard/readtrace"
 )
@@ -22,7 +23,7 @@ type readIndex struct {
 func leaderReadIndex(r *Replica, term uint64, asked lease.Instant) (readIndex, error) {
 	index, leading := tenureOf(r).ReadIndex(term)
 	if !leading {
-		return readIndex{}, ErrNotLeader
+		return readIndex{}, base.ErrNotLeader
 	}
 	return readIndex{replica: r, index: index, asked: asked, term: term}, nil
 }
@@ -60,12 +61,12 @@ func (at readIndex) reach(ctx context.Context) error {
 func (at readIndex) wait(ctx context.Context) error {
 	r := at.replica
 	if at.term == 0 {
-		return r.awaitLog(ctx, at.index)
+		return r.AwaitLog(ctx, at.index)
 	}
 	ctx, cancel := context.WithTimeout(ctx, ConfirmTimeout)
 	defer cancel()
 	if r.awaitVisible(ctx, at.index, readtrace.Election) != nil {
-		return Retry(ErrUnavailable, time.Second)
+		return base.Retry(base.ErrUnavailable, time.Second)
 	}
 	return nil
 }

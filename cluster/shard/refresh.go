@@ -6,6 +6,8 @@ import (
 	"runtime"
 	"sync"
 	"time"
+
+	"vertebra/cluster/base"
 )
 
 // RefreshInterval is how often a node polls leaders for their visible indexes, which bounds the staleness of its
@@ -72,7 +74,7 @@ func (r *Replica) Refresh(ctx context.Context) error {
 	}
 	leader := r.Shard.Leader()
 	if leader == "" || leader == r.Server {
-		return ErrNotLeader
+		return base.ErrNotLeader
 	}
 	ctx, cancel := context.WithTimeout(ctx, LeaderTimeout)
 	defer cancel()

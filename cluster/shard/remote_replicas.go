@@ -47,9 +47,9 @@ type replicaList struct {
 	made     time.Time
 }
 
-// recentReplicas is like RemoteReplicas, but may return a shared list of up to RefreshInterval ago, unless renew is
+// RecentReplicas is like RemoteReplicas, but may return a shared list of up to RefreshInterval ago, unless renew is
 // set. That is safe, because a node rejects a read of a shard that it no longer serves.
-func (s *Shard) recentReplicas(now time.Time, renew bool) []detour.Candidate {
+func (s *Shard) RecentReplicas(now time.Time, renew bool) []detour.Candidate {
 	list := s.remote.Load()
 	if renew || list == nil || now.Sub(list.made).Abs() >= RefreshInterval {
 		list = &replicaList{s.RemoteReplicas(), now}

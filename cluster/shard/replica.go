@@ -3,12 +3,14 @@ package shard
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/shard/indexer"
 	"vertebra/cluster/shard/lease"
 	"vertebra/consensus"
@@ -40,7 +42,7 @@ import (
 type Replica struct {
 	Shard  *Shard
 	Host   *Host
-	ID     ShardID
+	ID     base.ShardID
 	Server string // this node's raft server id
 	Clock  *ClusterClock
 	State  *storage.Shard
@@ -270,11 +272,18 @@ func (r *Replica) ReloadSettings() {
 	}
 }
 
+// ReadsLocally reports whether the replica seems to serve linearizable reads without asking another node. It is a hint
+// for choosing a replica, and no substitute for [Replica.Await].
+func (r *Replica) ReadsLocally() bool { return r.Lease.SeemsValid() }
+
 // IsSearchable reports whether the search index and its queue together cover the replica's records.
 func (r *Replica) IsSearchable() bool { return r.Indexing.IsSearchable() }
 
-// isIndexed reports whether searches can use the index for this replica.
-func (r *Replica) isIndexed() bool { return r.Host.Workers.Indexer.Serves(&r.Indexing) }
+// IsIndexed reports whether searches can use the index for this replica.
+func (r *Replica) IsIndexed() bool { return r.Host.Workers.Indexer.Serves(&r.Indexing) }
+
+// ErrNotIndexed means that the search needs an index that is being rebuilt or is far behind.
+var ErrNotIndexed = fmt.Errorf("%w: its search index is behind", base.ErrNoReplica)
 
 // FromIndex turns the errors of index and indexer into this package's.
 func FromIndex(err error) error {
@@ -282,13 +291,13 @@ func FromIndex(err error) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, indexer.ErrBehind):
-		return errNotIndexed
+		return ErrNotIndexed
 	case errors.Is(err, indexer.ErrReshaped):
-		return ErrNoReplica
+		return base.ErrNoReplica
 	case errors.Is(err, index.ErrClosed):
-		return ErrClosed
+		return base.ErrClosed
 	case errors.Is(err, index.ErrFailed):
-		return errors.Join(Retry(ErrUnavailable, time.Second), err)
+		return errors.Join(base.Retry(base.ErrUnavailable, time.Second), err)
 	}
 	return err
 }
@@ -298,19 +307,19 @@ func fromConsensus(err error) error {
 	var full *consensus.OverloadedError
 	switch {
 	case errors.Is(err, consensus.ErrOutcomeUnknown):
-		return errors.Join(ErrOutcomeUnknown, err)
+		return errors.Join(base.ErrOutcomeUnknown, err)
 	case errors.As(err, &full):
-		return Retry(ErrOverloaded, full.RetryAfter)
+		return base.Retry(base.ErrOverloaded, full.RetryAfter)
 	case err == nil:
 		return nil
 	case errors.Is(err, consensus.ErrNotLeader):
-		return ErrNotLeader
+		return base.ErrNotLeader
 	case errors.Is(err, consensus.ErrTooLarge):
 		return record.ErrTooLarge
 	case errors.Is(err, consensus.ErrClosed):
-		return ErrClosed
+		return base.ErrClosed
 	}
-	return errors.Join(Retry(ErrUnavailable, time.Second), err)
+	return errors.Join(base.Retry(base.ErrUnavailable, time.Second), err)
 }
 
 // Jobs is a replica's interface to its background jobs. Searches also use it to check the progress of reindexing.

@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	"vertebra/cluster/background"
+	"vertebra/cluster/base"
 	"vertebra/cluster/transfer"
 	"vertebra/consensus"
 	"vertebra/consensus/transport"
@@ -24,7 +25,7 @@ const StreamSnapshot byte = 1
 // applied concurrently.
 func (r *Replica) ReplaceState(atLeast uint64) (err error) {
 	if r.Host.Disk.IsReadOnly() {
-		return ErrReadOnly // the leader will offer the snapshot again
+		return base.ErrReadOnly // the leader will offer the snapshot again
 	}
 	r.asFollower.current.Store(false)
 	if t := r.Shard.table; !r.reshaping.wantsCopy.Swap(true) && t != nil {
@@ -222,11 +223,11 @@ type pulls struct {
 	choosing sync.Mutex
 
 	mu      sync.Mutex
-	sources map[ShardID]string
+	sources map[base.ShardID]string
 }
 
 // move records a shard's source, or that its pull has ended if server is "".
-func (p *pulls) move(id ShardID, server string) {
+func (p *pulls) move(id base.ShardID, server string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if server == "" {
@@ -234,7 +235,7 @@ func (p *pulls) move(id ShardID, server string) {
 		return
 	}
 	if p.sources == nil {
-		p.sources = map[ShardID]string{}
+		p.sources = map[base.ShardID]string{}
 	}
 	p.sources[id] = server
 }

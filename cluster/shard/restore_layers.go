@@ -4,16 +4,17 @@ import (
 	"context"
 	"errors"
 
+	"vertebra/cluster/base"
 	"vertebra/storage"
 )
 
 // Expunger removes the bytes of erased people from the node's files. The layers of another node may bring them back.
 type Expunger interface {
 	// BeginCopy is called before the node receives anything of a shard, and end once that is installed or abandoned.
-	BeginCopy(id ShardID) (end func())
+	BeginCopy(id base.ShardID) (end func())
 	// AdmitLayers is called in between, before the node stores layers whose source has expunged the erasures up to the
 	// given index. From then on the node claims no later erasure as clean, until it has rewritten those files.
-	AdmitLayers(ctx context.Context, id ShardID, expunged uint64) error
+	AdmitLayers(ctx context.Context, id base.ShardID, expunged uint64) error
 }
 
 // ErrLayersNotAdmitted means that [Expunger.AdmitLayers] could not use the control group.

@@ -4,20 +4,21 @@ import (
 	"context"
 	"testing"
 
+	"vertebra/cluster/base"
 	"vertebra/storage"
 )
 
 // fixedExpunger is an [Expunger] that always gives the same response.
 type fixedExpunger struct{ err error }
 
-func (*fixedExpunger) BeginCopy(ShardID) func() { return func() {} }
+func (*fixedExpunger) BeginCopy(base.ShardID) func() { return func() {} }
 
-func (a *fixedExpunger) AdmitLayers(context.Context, ShardID, uint64) error { return a.err }
+func (a *fixedExpunger) AdmitLayers(context.Context, base.ShardID, uint64) error { return a.err }
 
 func TestWhenAPullAsksForLayers(t *testing.T) {
 	failed := ErrLayersNotAdmitted
 	for name, c := range map[string]struct {
-		shard   ShardID
+		shard   base.ShardID
 		history []error // of earlier admissions
 		want    bool
 	}{

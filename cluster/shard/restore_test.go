@@ -1,10 +1,14 @@
 package shard
 
 import (
+	"context"
 	"errors"
 	"testing"
+	"time"
 
 	"vertebra/cluster/background"
+	"vertebra/cluster/base"
+	"vertebra/cluster/placement"
 	"vertebra/cluster/transfer"
 )
 
@@ -25,7 +29,7 @@ func TestSnapshotSourceFailover(t *testing.T) {
 		"it sends only keep-alives":    {[]transfer.Progress{{Received: 1, LastErr: transfer.ErrStalled}}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := SnapshotSources{Replica: &Replica{Host: new(scatteredEnv).newTable(1).Host}, asked: "a@1"}
+			s := SnapshotSources{Replica: &Replica{Host: scatteredTable(1).Host}, asked: "a@1"}
 			for _, p := range c.progress {
 				s.recordProgress(p)
 			}
@@ -43,9 +47,9 @@ func TestSnapshotSourcesOfConcurrentPulls(t *testing.T) {
 		"a repair":              {"self", "c@1", "d@1"},
 		"a move to a neighbour": {"b", "b@1", "b@1"},
 	} {
-		table := new(scatteredEnv).newTable(6)
+		table := scatteredTable(6)
 		table.Host.DataCentre = c.centre
-		pull := func(id ShardID) *SnapshotSources {
+		pull := func(id base.ShardID) *SnapshotSources {
 			s := &SnapshotSources{Replica: &Replica{Host: table.Host, Shard: table.ShardByID(id), ID: id}}
 			s.asked = s.choose()
 			return s
@@ -78,13 +82,13 @@ func TestAPullLeavesASlowSource(t *testing.T) {
 		"all sources are as slow":          {rates: []float64{250e3, 200e3, 220e3, 180e3, 240e3}, want: "d@1"},
 		"the others prove to be far worse": {rates: []float64{mib, 100e3}, want: "b@1"},
 	} {
-		table := new(scatteredEnv).newTable(6)
+		table := scatteredTable(6)
 		table.Host.Workers.Scheduler = background.New(2)
 		table.Host.Workers.Scheduler.SetCopyRate(32 * mib)
 		s := &SnapshotSources{Replica: &Replica{Host: table.Host, Shard: table.ShardByID(1), ID: 1}}
 		s.asked = s.choose()
 		for i, server := range c.busy {
-			table.Host.pulls.move(ShardID(2+i), server)
+			table.Host.pulls.move(base.ShardID(2+i), server)
 		}
 		progress := transfer.Progress{Bytes: c.arrived, BytesTotal: 100}
 		s.recordProgress(progress)
@@ -99,4 +103,30 @@ func TestAPullLeavesASlowSource(t *testing.T) {
 			t.Errorf("%s: the pull ends with %s, want %s", name, s.asked, c.want)
 		}
 	}
+}
+
+// scatteredEnv has five peers, 10 ms apart. Each shard is on three of them.
+type scatteredEnv struct{ standaloneEnv }
+
+func (*scatteredEnv) Alive(placement.Server) bool      { return true }
+func (*scatteredEnv) Loads() map[string]placement.Load { return nil }
+func (*scatteredEnv) Centre(node string) string        { return node }
+
+func (*scatteredEnv) ShortestRoundTrip(server string) (time.Duration, bool) {
+	return time.Duration(server[0]-'a') * 10 * time.Millisecond, true
+}
+
+func (*scatteredEnv) Replicas(id base.ShardID) (all []placement.Replica) {
+	for i := range base.ShardID(3) {
+		all = append(all, placement.Replica{Server: placement.Server{Node: string(rune('a' + (id+i)%5)), Incarnation: "1"}})
+	}
+	return all
+}
+
+func scatteredTable(shards int) *Table {
+	env, table := new(scatteredEnv), NewTable(NewHost(context.Background(), HostConfig{}))
+	table.Host.Server = "self"
+	table.Host.SetCluster(env, env)
+	table.InitRoutes(shards)
+	return table
 }

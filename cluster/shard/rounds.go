@@ -7,13 +7,15 @@ import (
 	"sync"
 	"time"
 
+	"vertebra/cluster/base"
+	"vertebra/cluster/rpc"
 	"vertebra/consensus/quorum"
 )
 
 // VisibleReport is a leader's unconfirmed report of its visible index. The requester must confirm that the sender was still the
 // leader.
 type VisibleReport struct {
-	Verdict RPCStatus
+	Verdict rpc.Status
 	// Term is the leader's term, and configuration is the log index of its raft configuration.
 	Term, configuration uint64
 	Visible             uint64
@@ -25,15 +27,15 @@ func ReportVisible(r *Replica, from string, seen uint64) VisibleReport {
 	tenure := tenureOf(r)
 	visible := r.Visible.Load()
 	if !tenure.IsCurrent(visible) {
-		return VisibleReport{Verdict: StatusNotLeader}
+		return VisibleReport{Verdict: rpc.StatusNotLeader}
 	}
 	// The index of an uncommitted configuration is 0, which makes the requester use CallProve.
-	return VisibleReport{StatusOK, tenure.Term, r.Group().Membership.Configuration().Index, visible}
+	return VisibleReport{rpc.StatusOK, tenure.Term, r.Group().Membership.Configuration().Index, visible}
 }
 
 // claim returns the part of the report that a quorum must confirm.
 func (v VisibleReport) claim() quorum.Report {
-	return quorum.Report{Leads: v.Verdict == StatusOK, Term: v.Term, Configuration: v.configuration}
+	return quorum.Report{Leads: v.Verdict == rpc.StatusOK, Term: v.Term, Configuration: v.configuration}
 }
 
 // roundBatcher batches requests for leaders' visible indexes. One round is one message to a node on behalf of all waiting
@@ -59,7 +61,7 @@ type rounds struct {
 // round is one request and its response.
 type round struct {
 	table   *Table // supplies the local visible indexes, which the request reports
-	shards  map[ShardID]VisibleReport
+	shards  map[base.ShardID]VisibleReport
 	sent    time.Time
 	done    chan struct{}
 	failure error
@@ -96,7 +98,7 @@ func (q *roundBatcher) join(server string, wanted ...*Shard) *round {
 		q.peers[server] = at
 	}
 	if at.next == nil {
-		shards := make(map[ShardID]VisibleReport, len(wanted))
+		shards := make(map[base.ShardID]VisibleReport, len(wanted))
 		at.next = &round{table: wanted[0].table, shards: shards, done: make(chan struct{})}
 	}
 	joined := at.next
@@ -163,7 +165,7 @@ func (q *roundBatcher) launch(at *rounds) {
 func (q *roundBatcher) send(r *round, server string) {
 	ctx, cancel := context.WithTimeout(q.host.Background.Ctx, roundTimeout)
 	defer cancel()
-	ids := make([]ShardID, 0, len(r.shards))
+	ids := make([]base.ShardID, 0, len(r.shards))
 	req := binary.AppendUvarint(nil, uint64(len(r.shards)))
 	for id := range r.shards {
 		ids = append(ids, id)
@@ -171,7 +173,7 @@ func (q *roundBatcher) send(r *round, server string) {
 		req = binary.AppendUvarint(req, r.table.localVisible(id))
 	}
 	r.sent = q.host.Clock.Base.Now()
-	resp, err := q.host.Peers.Call(ctx, server, CallVisible, req)
+	resp, err := q.host.Peers.Call(ctx, server, rpc.CallVisible, req)
 	if err != nil {
 		r.failure = errNoResponse // safe to retry, possibly at another leader
 		return
@@ -196,13 +198,13 @@ func AppendVisibleReport(b []byte, s VisibleReport) []byte {
 
 func decodeVisibleReport(b []byte) (s VisibleReport, rest []byte, err error) {
 	if len(b) == 0 {
-		return s, nil, ErrPeerCodec
+		return s, nil, rpc.ErrPeerCodec
 	}
-	s.Verdict, b = RPCStatus(b[0]), b[1:]
+	s.Verdict, b = rpc.Status(b[0]), b[1:]
 	for _, field := range []*uint64{&s.Term, &s.configuration, &s.Visible} {
 		v, n := binary.Uvarint(b)
 		if n <= 0 {
-			return s, nil, ErrPeerCodec
+			return s, nil, rpc.ErrPeerCodec
 		}
 		*field, b = v, b[n:]
 	}

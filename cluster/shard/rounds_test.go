@@ -4,6 +4,8 @@ import (
 	"context"
 	"testing"
 	"testing/synctest"
+
+	"vertebra/cluster/rpc"
 )
 
 // slowLeader responds to each round with the next visible index from a channel.
@@ -13,7 +15,7 @@ type slowLeader struct {
 }
 
 func (p slowLeader) Call(context.Context, string, byte, []byte) ([]byte, error) {
-	return AppendVisibleReport(nil, VisibleReport{Verdict: StatusOK, Visible: <-p.visible}), nil
+	return AppendVisibleReport(nil, VisibleReport{Verdict: rpc.StatusOK, Visible: <-p.visible}), nil
 }
 
 // The response to a round that was sent before a read began may lack a write that was acknowledged in between.

@@ -3,11 +3,12 @@ package shard
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
 	"vertebra/cluster/background"
+	"vertebra/cluster/base"
+	"vertebra/cluster/rpc"
 	"vertebra/cluster/shard/readtrace"
 	"vertebra/consensus/pacing"
 	"vertebra/storage/record"
@@ -18,22 +19,15 @@ import (
 // visible. A new shard is opened only once it is in the routes, so it never serves a slot while its parent still could.
 // An absorbed shard is retired: requests in flight can still find it by ID, and get ErrMoved.
 
-// ErrMoved means that a split or merge has moved the subject to another shard, or is about to. Nothing was changed.
-// Table methods follow the move. For callers that address a whole shard, it wraps ErrUnavailable.
-var ErrMoved = fmt.Errorf("%w: its slots are moving to another shard", Retry(ErrUnavailable, time.Second))
-
-// MaxShardID is the highest shard ID.
-const MaxShardID = 1<<15 - 1
-
 // Limits on the transactions queued on a node, per subject and per shard.
 const (
 	perSubjectQueue = 64
 	totalQueue      = 8192
 )
 
-// routes is an immutable snapshot of the routing table.
-type routes struct {
-	bySlot [record.Slots + 1]ShardID
+// Routes is an immutable snapshot of the routing table.
+type Routes struct {
+	bySlot [record.Slots + 1]base.ShardID
 	// byID is nil at unknown IDs. shards and claims omit retired shards and are sorted by ID.
 	byID   []*Shard
 	shards []*Shard
@@ -44,40 +38,36 @@ type routes struct {
 	reshaped bool
 }
 
-// claim returns a shard's claim, or the zero Claim if the shard is unknown or retired.
-func (r *routes) claim(id ShardID) Claim {
-	at, known := slices.BinarySearchFunc(r.claims, id, func(c Claim, id ShardID) int { return cmp.Compare(c.Shard, id) })
+// Claim returns a shard's claim, or the zero Claim if the shard is unknown or retired.
+func (r *Routes) Claim(id base.ShardID) Claim {
+	at, known := slices.BinarySearchFunc(r.claims, id, func(c Claim, id base.ShardID) int { return cmp.Compare(c.Shard, id) })
 	if !known {
 		return Claim{}
 	}
 	return r.claims[at]
 }
 
-func (r *routes) shardOf(subject record.Subject) *Shard { return r.byID[r.bySlot[subject.Slot()]] }
+// ShardOf returns the shard that owns a subject.
+func (r *Routes) ShardOf(subject record.Subject) *Shard { return r.byID[r.bySlot[subject.Slot()]] }
 
-// fresh upgrades f to linearizable if its position comes from a generation that the routes lack. Such a position may
-// refer to a write in an unknown shard. A linearizable read discovers the split and so sees that write.
-func (r *routes) fresh(f Freshness) Freshness {
-	for _, at := range f.Position.places {
-		if at.Generation > 0 && at.Generation > r.claim(at.Shard).Generation {
-			f.Level = Linearizable
-		}
-	}
-	return f
-}
+// Shards is like [Table.Shards].
+func (r *Routes) Shards() []*Shard { return r.shards }
+
+// Routes returns the current routes, or nil before InitRoutes.
+func (t *Table) Routes() *Routes { return t.routes.Load() }
 
 // InitRoutes initialises the table with the cluster's original shards. It must be called before the table is used.
 func (t *Table) InitRoutes(shards int) {
-	t.routes.Store(t.routesOf(&routes{first: shards}, FirstClaims(shards)))
+	t.routes.Store(t.routesOf(&Routes{first: shards}, FirstClaims(shards)))
 }
 
 // routesOf builds routes from claims sorted by shard ID, reusing the Shard values in was.
-func (t *Table) routesOf(was *routes, claims []Claim) *routes {
-	next := &routes{claims: claims, byID: make([]*Shard, max(int(claims[len(claims)-1].Shard)+1, len(was.byID))), first: was.first}
+func (t *Table) routesOf(was *Routes, claims []Claim) *Routes {
+	next := &Routes{claims: claims, byID: make([]*Shard, max(int(claims[len(claims)-1].Shard)+1, len(was.byID))), first: was.first}
 	copy(next.byID, was.byID)
 	for _, c := range claims {
 		if next.byID[c.Shard] == nil {
-			s := &Shard{ID: c.Shard, Slots: SlotRange{c.Low, c.High}, Host: t.Host, Queue: newSubjectQueue(perSubjectQueue, totalQueue), table: t}
+			s := &Shard{ID: c.Shard, Slots: SlotRange{c.Low, c.High}, Host: t.Host, Queue: NewSubjectQueue(perSubjectQueue, totalQueue), table: t}
 			if len(was.byID) > 0 {
 				s.parent = was.byID[was.bySlot[c.Low]]
 			}
@@ -102,11 +92,11 @@ func (t *Table) ApplyClaims(claims ...Claim) {
 	next, changed := slices.Clone(was.claims), false
 	claims = slices.DeleteFunc(slices.Clone(claims), func(c Claim) bool { return c.High > record.ControlSlot || was.isSuperseded(c) })
 	for _, c := range claims {
-		at, known := slices.BinarySearchFunc(next, c.Shard, func(c Claim, id ShardID) int { return cmp.Compare(c.Shard, id) })
+		at, known := slices.BinarySearchFunc(next, c.Shard, func(c Claim, id base.ShardID) int { return cmp.Compare(c.Shard, id) })
 		switch {
 		case known && c.Generation > next[at].Generation:
 			next[at], changed = c, true
-		case !known && c.Generation > 0 && c.Shard <= MaxShardID:
+		case !known && c.Generation > 0 && c.Shard <= base.MaxShardID:
 			next, changed = slices.Insert(next, at, c), true
 		}
 	}
@@ -123,14 +113,14 @@ func (t *Table) ApplyClaims(claims ...Claim) {
 }
 
 // isSuperseded reports whether the routes give a claim's first slot to a later generation.
-func (r *routes) isSuperseded(c Claim) bool {
-	return c.Low <= c.High && r.claim(r.bySlot[c.Low]).Supersedes(c)
+func (r *Routes) isSuperseded(c Claim) bool {
+	return c.Low <= c.High && r.Claim(r.bySlot[c.Low]).Supersedes(c)
 }
 
 // IsAbsorbed reports whether the routes show that the claim's shard was merged into another.
 func (t *Table) IsAbsorbed(c Claim) bool {
 	r := t.routes.Load()
-	return r.claim(c.Shard) == Claim{} && r.isSuperseded(c)
+	return r.Claim(c.Shard) == Claim{} && r.isSuperseded(c)
 }
 
 // IsRetired reports whether a merge has removed the shard from the node's routes.
@@ -139,13 +129,13 @@ func (s *Shard) IsRetired() bool {
 		return false
 	}
 	r := s.table.routes.Load()
-	return r.reshaped && int(s.ID) < len(r.byID) && r.claim(s.ID) == Claim{}
+	return r.reshaped && int(s.ID) < len(r.byID) && r.Claim(s.ID) == Claim{}
 }
 
 // Retired lists the shards absorbed since the node started.
 func (t *Table) Retired() (all []*Shard) {
 	if r := t.routes.Load(); r != nil {
-		all = slices.DeleteFunc(slices.Clone(r.byID), func(s *Shard) bool { return s == nil || r.claim(s.ID) != Claim{} })
+		all = slices.DeleteFunc(slices.Clone(r.byID), func(s *Shard) bool { return s == nil || r.Claim(s.ID) != Claim{} })
 	}
 	return all
 }
@@ -177,7 +167,7 @@ func (t *Table) Shards() []*Shard {
 }
 
 // ShardByID returns the shard with the given ID, which may be retired, or nil if it is unknown.
-func (t *Table) ShardByID(id ShardID) *Shard {
+func (t *Table) ShardByID(id base.ShardID) *Shard {
 	if r := t.routes.Load(); r != nil && int(id) < len(r.byID) {
 		return r.byID[id]
 	}
@@ -195,12 +185,12 @@ func (t *Table) Claims() []Claim {
 
 // FirstShard returns the shard that owned a subject when the cluster was created, regardless of later splits and
 // merges.
-func (t *Table) FirstShard(subject record.Subject) ShardID {
+func (t *Table) FirstShard(subject record.Subject) base.ShardID {
 	slot := int(subject.Slot())
 	if slot == int(record.ControlSlot) {
 		return 0
 	}
-	return ShardID(((slot+1)*t.routes.Load().first + record.Slots - 1) / record.Slots) // the inverse of SlotsOf
+	return base.ShardID(((slot+1)*t.routes.Load().first + record.Slots - 1) / record.Slots) // the inverse of SlotsOf
 }
 
 // ShardCounts returns the number of data shards when the cluster was created, and the number in the routes.
@@ -215,24 +205,24 @@ func (s *Shard) Claim() Claim {
 	if s.table == nil {
 		return Claim{Shard: s.ID, Low: s.Slots.Low, High: s.Slots.High}
 	}
-	return s.table.routes.Load().claim(s.ID)
+	return s.table.routes.Load().Claim(s.ID)
 }
 
-// follow returns the shard at which to retry after ErrMoved. That can be s itself if its replica has yet to apply a
-// merge, so the retry must be linearizable. follow sets *since on the first call for a request, and uses it to limit
+// Follow returns the shard at which to retry after ErrMoved. That can be s itself if its replica has yet to apply a
+// merge, so the retry must be linearizable. Follow sets *since on the first call for a request, and uses it to limit
 // the total wait.
-func (s *Shard) follow(ctx context.Context, subject record.Subject, since *time.Time) (*Shard, error) {
+func (s *Shard) Follow(ctx context.Context, subject record.Subject, since *time.Time) (*Shard, error) {
 	now := s.Host.Clock.Base.Now()
 	first := since.IsZero()
 	if first {
 		*since = now
 	} else if now.Sub(*since) > LeaderTimeout {
-		return s, Retry(ErrUnavailable, time.Second)
+		return s, base.Retry(base.ErrUnavailable, time.Second)
 	}
 	if r := s.Local(); first && r != nil && r.State.Bounds().Generation < s.Claim().Generation {
 		return s.table.ShardOf(subject), nil
 	}
-	err := s.awaitRoutes(ctx, func(asked int) bool {
+	err := s.AwaitRoutes(ctx, func(asked int) bool {
 		return s.table.ShardOf(subject) != s || s.Host.Clock.Base.Now().Sub(now) > rerouteTimeout && asked >= len(s.RemoteReplicas())
 	})
 	return s.table.ShardOf(subject), err
@@ -245,9 +235,9 @@ const (
 	rerouteTimeout = 50 * time.Millisecond
 )
 
-// awaitRoutes fetches claims from the shard's replicas until known, which receives the number of attempts, returns
+// AwaitRoutes fetches claims from the shard's replicas until known, which receives the number of attempts, returns
 // true. Using the replicas keeps requests independent of the control group.
-func (s *Shard) awaitRoutes(ctx context.Context, known func(asked int) bool) error {
+func (s *Shard) AwaitRoutes(ctx context.Context, known func(asked int) bool) error {
 	defer background.Waiting(ctx).Done()
 	defer readtrace.Begin(ctx, readtrace.Resharding).End()
 	ctx, cancel := context.WithTimeout(ctx, LeaderTimeout)
@@ -256,7 +246,7 @@ func (s *Shard) awaitRoutes(ctx context.Context, known func(asked int) bool) err
 		if away := s.RemoteReplicas(); len(away) > 0 {
 			callCtx, cancel := context.WithTimeout(ctx, claimsTimeout)
 			var resp SplitResponse
-			if s.Host.CallJSON(callCtx, away[attempt%len(away)].Server, CallSplit, SplitRequest{}, &resp) == nil {
+			if s.Host.CallJSON(callCtx, away[attempt%len(away)].Server, rpc.CallSplit, SplitRequest{}, &resp) == nil {
 				s.table.ApplyClaims(resp.Claims...)
 			}
 			cancel()
@@ -265,7 +255,7 @@ func (s *Shard) awaitRoutes(ctx context.Context, known func(asked int) bool) err
 			}
 		}
 		if !pacing.SleepOn(ctx, s.Host.Clock.Base, wait) {
-			return Retry(ErrUnavailable, time.Second)
+			return base.Retry(base.ErrUnavailable, time.Second)
 		}
 	}
 	return nil

@@ -1,10 +1,15 @@
 package shard
 
-import "sync/atomic"
+import (
+	"sync/atomic"
+
+	"vertebra/cluster/base"
+	"vertebra/cluster/rpc"
+)
 
 // Shard is a node's handle for one shard, whether or not the node has a replica of it.
 type Shard struct {
-	ID ShardID
+	ID base.ShardID
 	// Slots is the shard's range when this node learned of it. Claim returns the current range.
 	Slots SlotRange
 	Host  *Host
@@ -23,18 +28,21 @@ type Shard struct {
 	// remote caches the other replicas.
 	remote atomic.Pointer[replicaList]
 	// probe is set while the node checks whether the shard has a leader.
-	probe atomic.Pointer[leaderProbe]
+	probe atomic.Pointer[LeaderProbe]
 	// watchedLeader is the leader at the last check of [Table.WatchLeaders], whose goroutine owns it.
 	watchedLeader string
 	// unarchived, if set, is the part of the local log that backups still need.
 	unarchived atomic.Pointer[LogClaim]
 }
 
+// Generation returns the generation of the shard's last claim in the routes.
+func (s *Shard) Generation() uint32 { return s.generation.Load() }
+
 // Local returns the local replica, or nil. Its raft group may not be open yet.
 func (s *Shard) Local() *Replica { return s.local.Load() }
 
-// openReplica returns the local replica if its raft group is open, and nil otherwise. s may be nil.
-func (s *Shard) openReplica() *Replica {
+// Running returns the local replica if its raft group is open, and nil otherwise. s may be nil.
+func (s *Shard) Running() *Replica {
 	if s == nil {
 		return nil
 	}
@@ -74,13 +82,13 @@ func (s *Shard) Follows(leader string) bool {
 
 // avoids reports whether a server is silent and has been replaced, so that a request to it would only wait.
 func (s *Shard) avoids(server string) bool {
-	return s.Host.failover.isReplaced(server) && (s.openReplica() == nil || !s.Follows(server))
+	return s.Host.failover.isReplaced(server) && (s.Running() == nil || !s.Follows(server))
 }
 
 // leaderChanged reports whether this node knows of a leader other than the given one. Outstanding proposals to the old
 // leader may have committed, so only those with a request ID are retried.
 func (s *Shard) leaderChanged(leader string) bool {
-	r := s.openReplica()
+	r := s.Running()
 	if r == nil {
 		hint := s.leaderHint.Load()
 		return hint != nil && *hint != leader && s.Host.failover.isDeposed(leader)
@@ -133,5 +141,5 @@ func (s *Shard) NotLeaderResponse() []byte {
 	if r := s.Local(); r != nil && r.Group() != nil {
 		leader, _ = r.Group().Leader()
 	}
-	return append([]byte{byte(StatusNotLeader)}, leader...)
+	return append([]byte{byte(rpc.StatusNotLeader)}, leader...)
 }

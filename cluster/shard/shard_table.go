@@ -8,27 +8,24 @@ import (
 	"sync/atomic"
 	"time"
 
-	"vertebra/cluster/background"
-	"vertebra/cluster/shard/candidates"
-	"vertebra/cluster/shard/readtrace"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
-// Table routes reads, searches and transactions to the shards of a cluster.
+// Table knows the shards of a cluster, and which of them owns each slot.
 type Table struct {
 	Host   *Host
-	routes atomic.Pointer[routes]
+	routes atomic.Pointer[Routes]
 	// learning is held while the routes are replaced.
 	learning sync.Mutex
 	watchers []chan struct{}
-	tallies  candidates.TallyCache
 }
 
 // NewTable returns a table without routes. [Table.InitRoutes] adds them once the number of shards is known.
 func NewTable(h *Host) *Table { return &Table{Host: h} }
 
 // localVisible returns a shard's local visible index, or 0 unless a local replica has caught up.
-func (t *Table) localVisible(id ShardID) uint64 {
+func (t *Table) localVisible(id base.ShardID) uint64 {
 	if r := t.ShardByID(id).Local(); r != nil && r.CaughtUp() {
 		return r.Visible.Load()
 	}
@@ -36,65 +33,13 @@ func (t *Table) localVisible(id ShardID) uint64 {
 }
 
 // ShardOf returns the shard that owns a subject according to the current routes.
-func (t *Table) ShardOf(subject record.Subject) *Shard { return t.routes.Load().shardOf(subject) }
-
-// Update runs a transaction on a subject. It calls rule with a view, replicates the mutation, and returns once that is
-// visible on the leader. An error from rule is returned unchanged, after the view is confirmed as current.
-//
-// If request is not zero and an outcome was stored for it through Mutation.Request, the outcome is returned in Replay
-// and nothing changes. If the outcome is unknown, such a transaction runs again, as does one with Mutation.Repeatable.
-//
-// ErrOverloaded, ErrUnavailable, ErrReadOnly, ErrContended, ErrClosed, record.ErrTooLarge and context errors mean that
-// nothing changed. ErrOutcomeUnknown means that the mutation may have committed.
-func (t *Table) Update(ctx context.Context, subject record.Subject, request record.RequestID, rule TxnFunc) (res TxnResult, err error) {
-	readtrace.From(ctx).Note(readtrace.Wrote)
-	s := t.ShardOf(subject)
-	ctx, hop := s.StartSpan(ctx, spanUpdate)
-	defer func() { hop.End(err) }()
-	return s.Update(ctx, subject, request, rule)
-}
-
-// UpdateAll runs a batch of transactions in no particular order, each with the semantics of [Table.Update].
-// Transactions on the same shard share the view, the message to the leader and the wait for the log.
-func (t *Table) UpdateAll(ctx context.Context, txns []BatchTxn) []BatchResult {
-	readtrace.From(ctx).Note(readtrace.Wrote)
-	all := make([]Txn, len(txns))
-	var first *Shard
-	shards := map[*Shard][]*Txn{}
-	for i, txn := range txns {
-		s := t.ShardOf(txn.Subject)
-		if first == nil {
-			first = s
-		}
-		all[i] = Txn{Shard: s, Subject: txn.Subject, Request: txn.Request, Rule: txn.Rule}
-		shards[s] = append(shards[s], &all[i])
-	}
-	var others sync.WaitGroup
-	for s, batch := range shards {
-		if s != first {
-			others.Go(func() {
-				defer background.Working(ctx).Done()
-				s.updateAll(ctx, batch)
-			})
-		}
-	}
-	if first != nil {
-		first.updateAll(ctx, shards[first])
-	}
-	defer background.Waiting(ctx).Done()
-	others.Wait()
-	results := make([]BatchResult, len(all))
-	for i := range all {
-		results[i] = BatchResult{all[i].res, all[i].err}
-	}
-	return results
-}
+func (t *Table) ShardOf(subject record.Subject) *Shard { return t.routes.Load().ShardOf(subject) }
 
 // AwaitControl blocks until all previously acknowledged control group writes are visible locally.
 func (t *Table) AwaitControl(ctx context.Context) error {
 	control := t.ShardByID(0).Local()
 	if control == nil || control.Group() == nil {
-		return Retry(ErrUnavailable, 50*time.Millisecond)
+		return base.Retry(base.ErrUnavailable, 50*time.Millisecond)
 	}
 	return control.ReadBarrier(ctx)
 }
@@ -114,4 +59,22 @@ func (t *Table) ForEachShard(visit func(*Shard) (bool, error)) (any bool, err er
 		return any || slices.Contains(yes, true), err
 	}
 	return slices.Contains(yes, true), errors.Join(errs...)
+}
+
+// Searchers divides the data shards into searchable local replicas and shards that must be searched remotely.
+func (t *Table) Searchers() (here []*Replica, away []*Shard) {
+	for _, s := range t.Shards()[1:] {
+		r := s.Serving()
+		if r == nil {
+			away = append(away, s)
+			continue
+		}
+		here = append(here, r)
+	}
+	return here, away
+}
+
+// AreAll reports whether every replica satisfies the predicate.
+func AreAll(in []*Replica, is func(*Replica) bool) bool {
+	return !slices.ContainsFunc(in, func(r *Replica) bool { return !is(r) })
 }

@@ -1,6 +1,9 @@
 package shard
 
-import "vertebra/storage/record"
+import (
+	"vertebra/cluster/base"
+	"vertebra/storage/record"
+)
 
 // SlotRange is the contiguous range of slots that a shard holds, both ends
 // included.
@@ -8,7 +11,7 @@ type SlotRange struct{ Low, High record.Slot }
 
 // SlotsOf returns a shard's initial slots in a cluster with the given number of data shards. The ranges differ in size
 // by at most one. The control group has a slot of its own.
-func SlotsOf(shard ShardID, shards int) SlotRange {
+func SlotsOf(shard base.ShardID, shards int) SlotRange {
 	if shard == 0 {
 		return SlotRange{record.ControlSlot, record.ControlSlot}
 	}

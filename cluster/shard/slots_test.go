@@ -59,9 +59,4 @@ func TestRoutesLearnSplits(t *testing.T) {
 			t.Fatalf("slot %d is in %v, and was in shard %d", subject.Slot(), now, table.FirstShard(subject))
 		}
 	}
-	for at, want := range map[LogPosition]Level{{4, 1, 9}: Positioned, {1, 0, 9}: Positioned, {4, 2, 9}: Linearizable, {5, 1, 9}: Linearizable} {
-		if got := table.routes.Load().fresh(Freshness{Level: Positioned, Position: Position{}.With(at)}); got.Level != want {
-			t.Errorf("a read at %v has the level %d", at, got.Level)
-		}
-	}
 }

@@ -10,7 +10,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/placement"
+	"vertebra/cluster/rpc"
 	"vertebra/consensus"
 	"vertebra/consensus/pacing"
 	"vertebra/storage"
@@ -23,7 +25,7 @@ import (
 type PlannedSplit struct {
 	// Generation is the shard's generation before the split, and New is the shard to be created.
 	Generation uint32
-	New        ShardID
+	New        base.ShardID
 	// Moving means that a replica of the shard is being moved.
 	Moving bool
 }
@@ -31,8 +33,8 @@ type PlannedSplit struct {
 // SplitRequest fetches a node's claims. If New is not 0, it also checks whether the node's replica of Shard is ready to
 // split off New.
 type SplitRequest struct {
-	Shard ShardID `json:"shard,omitempty"`
-	New   ShardID `json:"new,omitempty"`
+	Shard base.ShardID `json:"shard,omitempty"`
+	New   base.ShardID `json:"new,omitempty"`
 }
 
 // SplitResponse is the response to a SplitRequest.
@@ -55,7 +57,7 @@ func (t *Table) HandleSplit(q SplitRequest) (SplitResponse, error) {
 		return resp, nil
 	}
 	b := r.State.Bounds()
-	if resp.Ready = ShardID(b.PendingChild) == q.New && !b.MigratingKeys() && r.IsSearchable() && !t.Host.Store.CompactionBacklogged(); !resp.Ready {
+	if resp.Ready = base.ShardID(b.PendingChild) == q.New && !b.MigratingKeys() && r.IsSearchable() && !t.Host.Store.CompactionBacklogged(); !resp.Ready {
 		return resp, nil
 	}
 	return resp, r.State.Flush()
@@ -63,7 +65,7 @@ func (t *Table) HandleSplit(q SplitRequest) (SplitResponse, error) {
 
 // CheckSplitReady returns nil if all reachable servers are ready to split off the shard child. The others apply the split when
 // they return, or receive snapshots of both halves.
-func (r *Replica) CheckSplitReady(ctx context.Context, servers []raft.Server, child ShardID) error {
+func (r *Replica) CheckSplitReady(ctx context.Context, servers []raft.Server, child base.ShardID) error {
 	for _, of := range servers {
 		server, err := placement.ParseServer(string(of.ID))
 		q, resp := SplitRequest{Shard: r.ID, New: child}, SplitResponse{}
@@ -73,7 +75,7 @@ func (r *Replica) CheckSplitReady(ctx context.Context, servers []raft.Server, ch
 		case string(of.ID) == r.Server:
 			resp, err = r.Shard.table.HandleSplit(q)
 		case r.Host.Peers.Alive(server):
-			err = r.Host.CallJSON(ctx, string(of.ID), CallSplit, q, &resp)
+			err = r.Host.CallJSON(ctx, string(of.ID), rpc.CallSplit, q, &resp)
 		default:
 			continue
 		}
@@ -92,7 +94,7 @@ func (r *Replica) showSplit(visible uint64) {
 	}
 	r.reshaping.shownGeneration.Store(b.Generation)
 	if b.SplitChild != 0 {
-		t.ApplyClaims(ClaimOf(r.ID, b), Claim{ShardID(b.SplitChild), b.Generation, b.High + 1, b.SplitChildHigh})
+		t.ApplyClaims(ClaimOf(r.ID, b), Claim{base.ShardID(b.SplitChild), b.Generation, b.High + 1, b.SplitChildHigh})
 	}
 	if b.Absorbed != 0 {
 		r.routeMerge(b)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"vertebra/cluster/background"
+	"vertebra/cluster/base"
 	"vertebra/cluster/shard/readtrace"
 	"vertebra/storage/record"
 )
@@ -35,8 +36,8 @@ type subjectStripe struct {
 // waitQueue is one subject's queue, with a channel for each waiter. It exists only while a transaction holds the subject.
 type waitQueue struct{ waiting []chan struct{} }
 
-// newSubjectQueue returns a queue with the given limits.
-func newSubjectQueue(perSubject, total int) *SubjectQueue {
+// NewSubjectQueue returns a queue with the given limits.
+func NewSubjectQueue(perSubject, total int) *SubjectQueue {
 	return &SubjectQueue{perSubject: perSubject, total: total}
 }
 
@@ -47,8 +48,8 @@ func (q *SubjectQueue) lock(s record.Subject) *subjectStripe {
 	return stripe
 }
 
-// admit counts a caller against the total limit and reports whether it fits.
-func (q *SubjectQueue) admit() bool {
+// Admit counts a caller against the total limit and reports whether it fits. If so, the caller must call Dismiss.
+func (q *SubjectQueue) Admit() bool {
 	if q.inside.Add(1) <= int64(q.total) {
 		return true
 	}
@@ -56,14 +57,17 @@ func (q *SubjectQueue) admit() bool {
 	return false
 }
 
+// Dismiss frees the place of a caller that Admit has counted.
+func (q *SubjectQueue) Dismiss() { q.inside.Add(-1) }
+
 // Enter blocks until the caller holds the subject. On success, the caller must call Leave. Enter returns ErrOverloaded
 // if either limit is reached.
 func (q *SubjectQueue) Enter(ctx context.Context, s record.Subject) error {
 	stripe := q.lock(s)
 	l := stripe.lines[s]
-	if l != nil && len(l.waiting) >= q.perSubject || !q.admit() {
+	if l != nil && len(l.waiting) >= q.perSubject || !q.Admit() {
 		stripe.mu.Unlock()
-		return Retry(ErrOverloaded, time.Second)
+		return base.Retry(base.ErrOverloaded, time.Second)
 	}
 	if l == nil {
 		stripe.begin(s)
@@ -84,11 +88,11 @@ func (q *SubjectQueue) Enter(ctx context.Context, s record.Subject) error {
 	}
 }
 
-// enterFree acquires the subject if that needs no waiting, and reports whether it did.
-func (q *SubjectQueue) enterFree(s record.Subject) bool {
+// EnterFree acquires the subject if that needs no waiting, and reports whether it did.
+func (q *SubjectQueue) EnterFree(s record.Subject) bool {
 	stripe := q.lock(s)
 	defer stripe.mu.Unlock()
-	if stripe.lines[s] != nil || !q.admit() {
+	if stripe.lines[s] != nil || !q.Admit() {
 		return false
 	}
 	stripe.begin(s)
@@ -139,4 +143,12 @@ func (q *SubjectQueue) Waiting(s record.Subject) int {
 		return len(l.waiting)
 	}
 	return 0
+}
+
+// Enter waits in the subject's queue.
+func (s *Shard) Enter(ctx context.Context, subject record.Subject) error {
+	ctx, hop := s.StartSpan(ctx, spanQueue)
+	err := s.Queue.Enter(ctx, subject)
+	hop.End(err)
+	return err
 }

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
@@ -19,7 +20,7 @@ func TestSubjectQueueIsExclusive(t *testing.T) {
 	for seed := range uint64(50) {
 		synctest.Test(t, func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 1))
-			q := newSubjectQueue(1000, 1000)
+			q := NewSubjectQueue(1000, 1000)
 			var mu sync.Mutex
 			inside, served, gaveUp := map[record.Subject]int{}, 0, 0
 			var all sync.WaitGroup
@@ -63,7 +64,7 @@ func TestSubjectQueueIsExclusive(t *testing.T) {
 
 func TestSubjectQueueIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		q := newSubjectQueue(2, 4)
+		q := NewSubjectQueue(2, 4)
 		ctx, cancel := context.WithCancel(t.Context())
 		for _, s := range []record.Subject{"a", "b"} {
 			if err := q.Enter(ctx, s); err != nil {
@@ -74,11 +75,11 @@ func TestSubjectQueueIsBounded(t *testing.T) {
 			go q.Enter(ctx, "a")
 		}
 		synctest.Wait()
-		if err := q.Enter(ctx, "c"); !errors.Is(err, ErrOverloaded) {
+		if err := q.Enter(ctx, "c"); !errors.Is(err, base.ErrOverloaded) {
 			t.Errorf("a fifth caller in all: %v", err)
 		}
 		q.Leave("b")
-		if err := q.Enter(ctx, "a"); !errors.Is(err, ErrOverloaded) {
+		if err := q.Enter(ctx, "a"); !errors.Is(err, base.ErrOverloaded) {
 			t.Errorf("a third in one line: %v", err)
 		}
 		cancel()

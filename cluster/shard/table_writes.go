@@ -1,8 +1,6 @@
 package shard
 
 import (
-	"context"
-	"encoding/binary"
 	"sync"
 
 	"vertebra/storage"
@@ -57,41 +55,17 @@ func (w *tableWrites) sameSince(at uint64, tables []record.Table) uint64 {
 	return min(since, at)
 }
 
-// viewConfirmedBy opens a local view of the control group, if a server confirms that it is current for the tables.
-func (s *Shard) viewConfirmedBy(ctx context.Context, server string, tables []record.Table) (*View, error) {
-	req := binary.AppendUvarint(nil, uint64(s.ID))
-	for _, table := range tables {
-		req = append(req, byte(table))
-	}
-	resp, err := s.Host.CallAt(ctx, server, CallTables, req)
-	if err != nil {
-		return nil, err
-	}
-	since, size := binary.Uvarint(resp)
-	if size <= 0 {
-		return nil, ErrPeerCodec
-	}
-	r := s.openReplica()
-	if r == nil || r.LacksState() || !hasMetLeader(r) || r.Visible.Load() < since {
-		return nil, ErrNoReplica
-	}
-	return r.View(ctx)
+// TablesSameSince returns a log index from which some tables of the control group have not changed, up to the index at.
+func (r *Replica) TablesSameSince(at uint64, tables []record.Table) uint64 {
+	return r.feed.tables.sameSince(at, tables)
 }
 
-// HandleTables handles CallTables, whose request has a byte for each table.
-func (s *Shard) HandleTables(ctx context.Context, body []byte) ([]byte, error) {
-	r := s.Serving()
-	if r == nil {
-		return nil, ErrNoReplica
+// ReplicaSince returns the local replica if it shows a log index that another has returned from TablesSameSince, and nil
+// otherwise. However stale it is, it then has all of those tables.
+func (s *Shard) ReplicaSince(index uint64) *Replica {
+	r := s.Running()
+	if r == nil || r.LacksState() || !hasMetLeader(r) || r.Visible.Load() < index {
+		return nil
 	}
-	view, err := r.viewAs(ctx, Freshness{patience: waitUnlessStranded}, record.ControlPrefix)
-	if err != nil {
-		return nil, r.NoReplicaIfClosed(AsNoReplica(err))
-	}
-	defer view.Close()
-	tables := make([]record.Table, len(body))
-	for i, table := range body {
-		tables[i] = record.Table(table)
-	}
-	return binary.AppendUvarint(nil, r.feed.tables.sameSince(view.Place.Index, tables)), nil
+	return r
 }

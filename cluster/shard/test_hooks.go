@@ -82,7 +82,7 @@ func CatchesUpAt(r *Replica, index uint64, asked time.Time) bool {
 
 // ProposeInTurn is like [Shard.Propose], for a transaction that holds a turn.
 func (s *Shard) ProposeInTurn(ctx context.Context, command record.Command, t Turn) (record.Result, error) {
-	p := &proposal{command: command}
-	s.propose(ctx, []*proposal{p}, t)
-	return p.result, p.err
+	p := &Proposal{Command: command}
+	s.ProposeAll(ctx, []*Proposal{p}, t)
+	return p.Result, p.Err
 }

@@ -3,13 +3,14 @@ package shard
 import (
 	"context"
 	"errors"
-	"strconv"
 	"time"
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/trace"
 
+	"vertebra/cluster/base"
+	"vertebra/cluster/rpc"
 	"vertebra/cluster/transfer"
 	"vertebra/consensus"
 	"vertebra/consensus/transport"
@@ -19,9 +20,6 @@ import (
 
 // Span names.
 const (
-	SpanView      = "cluster/view"
-	spanSearch    = "cluster/search"
-	spanUpdate    = "cluster/decide"
 	spanQueue     = "cluster/queue"   // waiting in the local subject queue
 	spanTurn      = "cluster/turn"    // waiting in the leader's subject queue
 	SpanPropose   = "cluster/propose" // proposing on the leader
@@ -38,9 +36,9 @@ const (
 // durations and error kinds, but never subjects or error texts.
 type Span struct{ span trace.Span }
 
-// startSpan starts an internal span if ctx is sampled. It never starts a trace, because frequent background work would drown
+// StartSpan starts an internal span if ctx is sampled. It never starts a trace, because frequent background work would drown
 // out client requests.
-func (h *Host) startSpan(ctx context.Context, name string) (context.Context, Span) {
+func (h *Host) StartSpan(ctx context.Context, name string) (context.Context, Span) {
 	return h.StartSpanKind(ctx, name, trace.SpanKindInternal)
 }
 
@@ -55,7 +53,7 @@ func (h *Host) StartSpanKind(ctx context.Context, name string, kind trace.SpanKi
 
 // StartSpan starts a span labelled with the shard.
 func (s *Shard) StartSpan(ctx context.Context, name string) (context.Context, Span) {
-	ctx, h := s.Host.startSpan(ctx, name)
+	ctx, h := s.Host.StartSpan(ctx, name)
 	h.shard(s.ID)
 	return ctx, h
 }
@@ -74,7 +72,7 @@ func startSnapshotSpan(r *Replica) Span {
 // On reports whether there is a span.
 func (h Span) On() bool { return h.span != nil }
 
-func (h Span) shard(id ShardID) {
+func (h Span) shard(id base.ShardID) {
 	if h.On() {
 		h.span.SetAttributes(attribute.Int("vertebra.shard", int(id)))
 	}
@@ -83,7 +81,7 @@ func (h Span) shard(id ShardID) {
 // Call records the RPC's kind and the peer's data centre.
 func (h Span) Call(kind byte, centre string) {
 	if h.On() {
-		h.span.SetAttributes(attribute.String("vertebra.call", CallName(kind)), attribute.String("vertebra.peer.data_centre", centre))
+		h.span.SetAttributes(attribute.String("vertebra.call", rpc.CallName(kind)), attribute.String("vertebra.peer.data_centre", centre))
 	}
 }
 
@@ -131,7 +129,7 @@ func (h Span) End(err error) {
 // EndCall ends an RPC's span with err, or else with the response's status.
 func (h Span) EndCall(resp []byte, err error) {
 	if h.On() && err == nil && len(resp) > 0 {
-		err = RPCStatus(resp[0]).err()
+		err = rpc.Status(resp[0]).Err()
 	}
 	h.End(err)
 }
@@ -141,17 +139,17 @@ var failures = []struct {
 	err  error
 	name string
 }{
-	{ErrOutcomeUnknown, "outcome_unknown"},
-	{ErrOverloaded, "overloaded"},
-	{ErrReadOnly, "read_only"},
-	{ErrContended, "contended"},
-	{ErrStale, "stale"},
-	{ErrBadPosition, "bad_position"},
-	{ErrTooBroad, "too_broad"},
-	{ErrClosed, "closed"},
-	{ErrNotLeader, "not_leader"},
-	{ErrNoReplica, "not_held"},
-	{ErrPeerCodec, "malformed"},
+	{base.ErrOutcomeUnknown, "outcome_unknown"},
+	{base.ErrOverloaded, "overloaded"},
+	{base.ErrReadOnly, "read_only"},
+	{base.ErrContended, "contended"},
+	{base.ErrStale, "stale"},
+	{base.ErrBadPosition, "bad_position"},
+	{base.ErrTooBroad, "too_broad"},
+	{base.ErrClosed, "closed"},
+	{base.ErrNotLeader, "not_leader"},
+	{base.ErrNoReplica, "not_held"},
+	{rpc.ErrPeerCodec, "malformed"},
 	{record.ErrTooLarge, "too_large"},
 	{record.ErrMisplaced, "misplaced"},
 	{transfer.ErrNoShard, "not_held"},
@@ -159,7 +157,7 @@ var failures = []struct {
 	{transport.ErrPeerBusy, "peer_busy"},
 	{transport.ErrPeerLost, "peer_lost"},
 	{transport.ErrTimeout, "timeout"},
-	{ErrUnavailable, "unavailable"},
+	{base.ErrUnavailable, "unavailable"},
 	{context.Canceled, "cancelled"},
 	{context.DeadlineExceeded, "timeout"},
 }
@@ -172,67 +170,4 @@ func failureOf(err error) (name string, known bool) {
 		}
 	}
 	return "_OTHER", false
-}
-
-// CallName returns the name of an RPC kind.
-func CallName(kind byte) string {
-	switch kind {
-	case CallProve:
-		return "prove"
-	case CallPromise:
-		return "promise"
-	case CallHolders:
-		return "holders"
-	case CallTables:
-		return "tables"
-	case CallCopy:
-		return "copy"
-	case CallPropose:
-		return "propose"
-	case CallSettle:
-		return "settle"
-	case CallVisible:
-		return "visible"
-	case CallTurn:
-		return "turn"
-	case CallTurnEnd:
-		return "turn-end"
-	case CallView, CallHintedView:
-		return "view"
-	case CallRead:
-		return "read"
-	case CallSearch:
-		return "search"
-	case CallExchange:
-		return "told"
-	case CallClock:
-		return "clock"
-	case CallJoin:
-		return "join"
-	case CallGroups:
-		return "groups"
-	case CallOpen:
-		return "open"
-	case CallStep:
-		return "step"
-	case CallChecksum:
-		return "checksum"
-	case CallHistory:
-		return "history"
-	case CallMeasure:
-		return "measure"
-	case CallSilence:
-		return "silence"
-	case CallRestored:
-		return "restored"
-	case CallRelay:
-		return "relay"
-	case CallWalk:
-		return "walk"
-	case CallMerge:
-		return "merge"
-	case CallSplit:
-		return "split"
-	}
-	return strconv.Itoa(int(kind))
 }

@@ -8,6 +8,8 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
+	"vertebra/cluster/base"
+	"vertebra/cluster/rpc"
 	"vertebra/cluster/shard/readtrace"
 	"vertebra/storage/record"
 )
@@ -42,7 +44,7 @@ type turns struct {
 func (s *Shard) BeginTurn(ctx context.Context, subject record.Subject) (uint64, error) {
 	ctx, cancel := context.WithTimeout(ctx, TurnTime)
 	defer cancel()
-	if err := s.enter(ctx, subject); err != nil {
+	if err := s.Enter(ctx, subject); err != nil {
 		return 0, err
 	}
 	s.turns.mu.Lock()
@@ -64,7 +66,7 @@ func (s *Shard) BeginTurn(ctx context.Context, subject record.Subject) (uint64, 
 	})
 	if !waits {
 		s.Queue.Leave(subject)
-		return 0, ErrClosed
+		return 0, base.ErrClosed
 	}
 	return id, nil
 }
@@ -79,39 +81,41 @@ func (s *Shard) FinishTurn(id uint64) {
 	}
 }
 
-// TakeTurn tries to get a turn from the leader. On failure the transaction proceeds without one, which its
-// preconditions make safe.
-func (d *Txn) TakeTurn(ctx context.Context) {
+// TakeTurn tries to get a turn from the leader. On failure it returns no turn, and the transaction proceeds without one,
+// which its preconditions make safe.
+func (s *Shard) TakeTurn(ctx context.Context, subject record.Subject) Turn {
 	defer beginWait(ctx, nil, readtrace.Unaccounted, "").end(nil)
-	leader := d.Shard.Leader()
-	if leader == "" || leader == d.Shard.Host.Server || d.turn != (Turn{}) {
-		return // on the leader, the local queue is enough
+	leader := s.Leader()
+	if leader == "" || leader == s.Host.Server {
+		return Turn{} // on the leader, the local queue is enough
 	}
-	ctx, hop := d.Shard.StartSpan(ctx, spanTurn)
+	ctx, hop := s.StartSpan(ctx, spanTurn)
 	defer hop.End(nil) // the RPC's span records any error
 	// The timeout breaks a deadlock: after a leader change, two nodes can wait in each other's queues.
 	ctx, cancel := context.WithTimeout(ctx, TurnTime)
 	defer cancel()
-	s, given := d.Shard, make(chan Turn) // d.Shard may change before the response arrives
+	given := make(chan Turn)
 	asks := s.Host.Background.Run(func() {
-		t := s.askTurn(trace.SpanFromContext(ctx), leader, d.Subject)
+		t := s.askTurn(trace.SpanFromContext(ctx), leader, subject)
 		select {
 		case given <- t:
 		case <-ctx.Done(): // the caller has left, so unblock the queue
-			s.endTurn(t)
+			s.EndTurn(t)
 		}
 	})
 	if !asks {
-		return
+		return Turn{}
 	}
 	wait := readtrace.Begin(ctx, readtrace.Conflict)
 	defer wait.EndFor(leader)
 	select {
-	case d.turn = <-given:
-		if d.turn == (Turn{}) && s.Leader() != leader {
-			blameLeader(ctx, wait)
+	case t := <-given:
+		if t == (Turn{}) && s.Leader() != leader {
+			wait.BlameLeader(ctx)
 		}
+		return t
 	case <-ctx.Done():
+		return Turn{}
 	}
 }
 
@@ -120,8 +124,8 @@ func (s *Shard) askTurn(within trace.Span, leader string, subject record.Subject
 	ctx, cancel := context.WithTimeout(trace.ContextWithSpan(s.Host.Background.Ctx, within), 2*TurnTime)
 	defer cancel()
 	req := append(binary.AppendUvarint(nil, uint64(s.ID)), subject...)
-	resp, err := s.Host.Peers.Call(ctx, leader, CallTurn, req)
-	if err != nil || len(resp) == 0 || RPCStatus(resp[0]) != StatusOK {
+	resp, err := s.Host.Peers.Call(ctx, leader, rpc.CallTurn, req)
+	if err != nil || len(resp) == 0 || rpc.Status(resp[0]) != rpc.StatusOK {
 		return Turn{}
 	}
 	id, n := binary.Uvarint(resp[1:])
@@ -131,8 +135,8 @@ func (s *Shard) askTurn(within trace.Span, leader string, subject record.Subject
 	return Turn{leader, id}
 }
 
-// endTurn asynchronously releases a turn that no proposal has released.
-func (s *Shard) endTurn(t Turn) {
+// EndTurn asynchronously releases a turn that no proposal has released.
+func (s *Shard) EndTurn(t Turn) {
 	if t == (Turn{}) {
 		return
 	}
@@ -140,6 +144,6 @@ func (s *Shard) endTurn(t Turn) {
 		ctx, cancel := context.WithTimeout(s.Host.Background.Ctx, TurnTime)
 		defer cancel()
 		req := binary.AppendUvarint(binary.AppendUvarint(nil, uint64(s.ID)), t.ID)
-		_, _ = s.Host.Peers.Call(ctx, t.Server, CallTurnEnd, req)
+		_, _ = s.Host.Peers.Call(ctx, t.Server, rpc.CallTurnEnd, req)
 	})
 }

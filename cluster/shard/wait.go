@@ -7,6 +7,7 @@ import (
 
 	"vertebra/cluster/admission"
 	"vertebra/cluster/background"
+	"vertebra/cluster/base"
 	"vertebra/cluster/shard/readtrace"
 )
 
@@ -40,8 +41,7 @@ func beginWait(ctx context.Context, r *Replica, cause readtrace.Cause, server st
 		}
 	}
 	if cause != readtrace.Replication && cause != readtrace.LeaseHolders { // the search for the leader encloses these
-		admission.Yield(ctx)
-		w.job = background.Waiting(ctx)
+		w.job = BeginBlocking(ctx)
 		r.noteCentres(ctx, cause, server)
 	}
 	if cause != readtrace.Unaccounted {
@@ -56,11 +56,18 @@ func beginWait(ctx context.Context, r *Replica, cause readtrace.Cause, server st
 	return w
 }
 
+// BeginBlocking reports to the admission queue and the scheduler that a request blocks, until the caller ends the
+// interval. It is for a step whose parts report their own causes to the trace.
+func BeginBlocking(ctx context.Context) background.Interval {
+	admission.Yield(ctx)
+	return background.Waiting(ctx)
+}
+
 // end ends the wait. If err is ErrNotLeader, the time went to a leader that has failed, and the request needs a new one.
 func (w wait) end(err error) {
-	if errors.Is(err, ErrNotLeader) {
+	if errors.Is(err, base.ErrNotLeader) {
 		w.replica.noteCentres(w.ctx, readtrace.Election, "")
-		blameLeader(w.ctx, w.trace)
+		w.trace.BlameLeader(w.ctx)
 	}
 	if w.forLog {
 		r := w.replica

@@ -30,6 +30,19 @@ func mayUseVersions(i imports) bool {
 	return i.to == clusterVersions && within(i.from, "cluster", "api")
 }
 
+// The packages around cluster/shard, from the bottom.
+const (
+	clusterNames = "cluster/base"
+	peerCalls    = "cluster/rpc"
+	requests     = "cluster/requests"
+)
+
+// isShardOrBelow reports whether a folder of cluster is one that package shard may import, or that package itself.
+func isShardOrBelow(folder string) bool {
+	return within(folder, "cluster/shard", peerCalls, clusterNames, "cluster/placement", "cluster/transfer",
+		"cluster/admission", scheduler)
+}
+
 // clusterFixture is the package that starts nodes for the tests of cluster and the packages below it.
 const clusterFixture = "cluster/clustertest"
 
@@ -139,7 +152,7 @@ var forbidden = []struct {
 		return i.own && !i.test && (i.from == rules || i.from == "cluster/shard/leasepolicy" && !within(i.to, rules, pacing))
 	}},
 	{"the selection of candidates needs no replica", func(i imports) bool {
-		return i.own && i.from == "cluster/shard/candidates" && !within(i.to, "storage", "index", "cluster/shard/readtrace")
+		return i.own && i.from == "cluster/shard/candidates" && !within(i.to, "storage", "index", "cluster/shard/readtrace", clusterNames)
 	}},
 	{"the indexer needs no replica", func(i imports) bool {
 		return i.own && i.from == "cluster/shard/indexer" && i.to == "cluster/shard"
@@ -161,22 +174,40 @@ var forbidden = []struct {
 	{"transfer is given its connection: it may import only storage, and lab in tests", func(i imports) bool {
 		return i.own && within(i.from, "cluster/transfer") && !within(i.to, "storage") && !(i.test && within(i.to, "lab"))
 	}},
+	{"base and rpc link no store: they may import only the shared types, and rpc the trace of a request", func(i imports) bool {
+		if i.test || !within(i.from, clusterNames, peerCalls) {
+			return false
+		}
+		forCalls := i.from == peerCalls && (i.to == clusterNames || i.to == "cluster/shard/readtrace")
+		library := i.own || strings.Contains(i.to, ".")
+		return library && i.to != "storage/record" && !forCalls
+	}},
+	{"the trace of a request is a leaf", func(i imports) bool {
+		return i.own && !i.test && i.from == "cluster/shard/readtrace"
+	}},
 	{"a shard runs without a node: it must not import the cluster packages above it", func(i imports) bool {
-		return i.own && within(i.from, "cluster/shard") && within(i.to, "cluster") &&
-			!within(i.to, "cluster/placement", "cluster/transfer", "cluster/shard", "cluster/admission", scheduler)
+		return i.own && within(i.from, "cluster/shard") && within(i.to, "cluster") && !isShardOrBelow(i.to)
+	}},
+	{"requests run without a node: they must not import the cluster packages above them", func(i imports) bool {
+		return i.own && within(i.from, requests) && within(i.to, "cluster") && !isShardOrBelow(i.to)
+	}},
+	{"requests leave raft and leases to package shard", func(i imports) bool {
+		const raft = "github.com/hashicorp/raft"
+		return within(i.from, requests) && !i.test && within(i.to, raft, "consensus", "cluster/shard/lease")
 	}},
 	{"admission is a leaf, which shards and the API both import", func(i imports) bool {
 		return i.own && within(i.from, "cluster/admission")
 	}},
 	{"jobs belong to a shard and must not import the node", func(i imports) bool {
 		return i.own && !i.test && within(i.from, "cluster/jobs") && within(i.to, "cluster") &&
-			!within(i.to, "cluster/shard", "cluster/jobs", "cluster/placement", "cluster/faultpoint", scheduler)
+			!isShardOrBelow(i.to) && !within(i.to, requests, "cluster/jobs", "cluster/faultpoint")
 	}},
 	{"control must not import the node that runs it", func(i imports) bool {
 		return i.own && within(i.from, "cluster/control") && (i.to == "cluster" || i.to == "cluster/datadir")
 	}},
 	{"cluster/datadir is below the node and control, and must not import them", func(i imports) bool {
-		return i.own && within(i.from, "cluster/datadir") && within(i.to, "cluster") && !within(i.to, "cluster/placement", "cluster/shard", "cluster/datadir", scheduler)
+		return i.own && within(i.from, "cluster/datadir") && within(i.to, "cluster") && !isShardOrBelow(i.to) &&
+			!within(i.to, "cluster/datadir")
 	}},
 	{"nothing below cluster speaks HTTP", func(i imports) bool {
 		return within(i.to, "net/http") && within(i.from, "consensus", "storage", "index")
@@ -272,6 +303,18 @@ func TestImportDiagram(t *testing.T) {
 		{"lease and policy", importing("cluster/shard/lease/a.go", "vertebra/cluster/shard/leasepolicy"), "safety rules"},
 		{"shard and control", importing("cluster/shard/a.go", "vertebra/cluster/control"), "runs without a node"},
 		{"shard and node", importing("cluster/shard/a.go", "vertebra/cluster"), "runs without a node"},
+		{"shard and requests", importing("cluster/shard/a.go", "vertebra/cluster/requests"), "runs without a node"},
+		{"requests and shard", importing("cluster/requests/a.go", "vertebra/cluster/shard"), ""},
+		{"requests and jobs", importing("cluster/requests/a.go", "vertebra/cluster/jobs"), "run without a node"},
+		{"requests and raft", importing("cluster/requests/a.go", "github.com/hashicorp/raft"), "leave raft"},
+		{"requests and the log", importing("cluster/requests/a.go", "vertebra/consensus"), "leave raft"},
+		{"requests and leases", importing("cluster/requests/a.go", "vertebra/cluster/shard/lease"), "leave raft"},
+		{"rpc and base", importing("cluster/rpc/a.go", "vertebra/cluster/base"), ""},
+		{"rpc and the store", importing("cluster/rpc/a.go", "vertebra/storage"), "link no store"},
+		{"rpc and shard", importing("cluster/rpc/a.go", "vertebra/cluster/shard"), "link no store"},
+		{"base and rpc", importing("cluster/base/a.go", "vertebra/cluster/rpc"), "link no store"},
+		{"base and the index", importing("cluster/base/a.go", "vertebra/index"), "link no store"},
+		{"the trace and the store", importing("cluster/shard/readtrace/a.go", "vertebra/storage"), "is a leaf"},
 		{"log", importing("cluster/a.go", "log"), "log/slog"},
 	})
 }

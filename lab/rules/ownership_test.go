@@ -21,8 +21,9 @@ func isSyncType(expr ast.Expr) (found bool) {
 	return found
 }
 
-// shardLocksArePrivate keeps the locks and atomics of cluster/shard out of its interface, so that its lock order and
-// invariants can be checked by reading that package alone. Private types count too, because exported fields reach them.
+// shardLocksArePrivate keeps the locks and atomics of cluster/shard and cluster/requests out of their interfaces, so that
+// the lock order and invariants of each can be checked by reading it alone. Private types count too, because exported
+// fields reach them.
 func shardLocksArePrivate(t *tree) (violations []string) {
 	check := func(expr ast.Expr, names ...*ast.Ident) {
 		if (len(names) == 0 || slices.ContainsFunc(names, (*ast.Ident).IsExported)) && isSyncType(expr) {
@@ -35,7 +36,7 @@ func shardLocksArePrivate(t *tree) (violations []string) {
 		}
 	}
 	for _, s := range t.code() {
-		if s.dir != "cluster/shard" {
+		if s.dir != "cluster/shard" && s.dir != requests {
 			continue
 		}
 		for n := range ast.Preorder(s.file) {
@@ -68,6 +69,36 @@ func TestShardLocksArePrivate(t *testing.T) {
 		{"result", file("func (a) Lock() sync.Locker"), "exposes"},
 		{"parameter", file("type A interface{ Start(*atomic.Int64) }"), "exposes"},
 		{"alias", file("type lock = sync.Mutex"), "exposes"},
+		{"requests", map[string]string{"cluster/requests/a.go": "package requests\ntype A struct{ Mu sync.Mutex }"}, "exposes"},
+	})
+}
+
+// leadership lists the names by which a replica exposes its raft group, its term and its lease.
+var leadership = []string{"AsLeader", "ConfirmLeadership", "Established", "Lease", "ReadBarrier", "ReadLeases", "Tenure"}
+
+// requestsLeaveLeadershipAlone keeps in package shard every decision whether a replica may show an entry.
+func requestsLeaveLeadershipAlone(t *tree) (violations []string) {
+	for _, s := range t.code() {
+		if s.dir != requests {
+			continue
+		}
+		for n := range ast.Preorder(s.file) {
+			if field, is := n.(*ast.SelectorExpr); is && slices.Contains(leadership, field.Sel.Name) {
+				violations = append(violations, fmt.Sprintf("%s names %s: that belongs in shard", t.at(field), field.Sel.Name))
+			}
+		}
+	}
+	return violations
+}
+
+func TestRequestsLeaveLeadershipAlone(t *testing.T) {
+	using := func(name, field string) map[string]string {
+		return map[string]string{name: "package p\nvar _ = r." + field}
+	}
+	checkRule(t, requestsLeaveLeadershipAlone, []ruleCase{
+		{"a wait", using("cluster/requests/a.go", "Await"), ""},
+		{"a term", using("cluster/requests/a.go", "Tenure"), "belongs in shard"},
+		{"in shard", using("cluster/shard/a.go", "Tenure"), ""},
 	})
 }
 

@@ -14,8 +14,8 @@ import (
 	"vertebra/cluster"
 	"vertebra/cluster/backup"
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/base"
 	"vertebra/cluster/recovery"
-	"vertebra/cluster/shard"
 )
 
 // backups is a workload that changes patients in all shards, one after another, while a schedule ships the log. Each
@@ -38,7 +38,7 @@ type write struct {
 	// Begun precedes the first attempt, and Acknowledged follows the last. Both are in true time.
 	Begun, Acknowledged time.Duration
 	// Shard and Index come from the response's position. The change is at or before that index.
-	Shard shard.ShardID
+	Shard base.ShardID
 	Index uint64
 }
 
@@ -53,7 +53,7 @@ type successor struct {
 	// Lost is when the other disks were lost, or 0 for a restore. CompleteTo is the cluster time up to which the disk
 	// claims each shard to be complete.
 	Lost       time.Duration
-	CompleteTo map[shard.ShardID]time.Duration
+	CompleteTo map[base.ShardID]time.Duration
 	People     map[int]*patientState
 }
 
@@ -152,8 +152,8 @@ func (c *client) changeGender(p patient, version int) (write, error) {
 		return made, errReported
 	}
 	made.Version, made.Acknowledged = int(a.Version()), trueTime()
-	position, err := shard.ParsePosition(a.Header.Get("Vertebra-Position"))
-	for id := range shard.ShardID(c.w.plan.shardNumbers()) {
+	position, err := base.ParsePosition(a.Header.Get("Vertebra-Position"))
+	for id := range base.ShardID(c.w.plan.shardNumbers()) {
 		if index := position.Of(id).Index; index > 0 {
 			made.Shard, made.Index = id, index
 		}
@@ -200,7 +200,7 @@ func (b *backups) between(noted time.Duration) (earliest, latest time.Duration) 
 
 // bounds returns two true times. A successor must have every write to the shard that was acknowledged before complete,
 // and none that began after end.
-func (b *backups) bounds(s successor, of shard.ShardID) (complete, end time.Duration) {
+func (b *backups) bounds(s successor, of base.ShardID) (complete, end time.Duration) {
 	if s.Lost == 0 {
 		complete, end = b.between(s.Cut)
 		return max(complete, s.Asked), end

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/shard"
 	"vertebra/cluster/shard/lease"
 	"vertebra/lab/simnet"
@@ -19,17 +20,17 @@ const inspectEvery = 200 * time.Millisecond
 type inspector struct {
 	*world
 	visible map[*shard.Replica]uint64
-	leaders map[[2]uint64]string     // by shard and term
-	latest  map[shard.ShardID]uint64 // the highest term that has had a leader
+	leaders map[[2]uint64]string    // by shard and term
+	latest  map[base.ShardID]uint64 // the highest term that has had a leader
 }
 
 // inspect inspects the replicas periodically until the cluster has healed.
 func (w *world) inspect() {
-	in := inspector{w, map[*shard.Replica]uint64{}, map[[2]uint64]string{}, map[shard.ShardID]uint64{}}
+	in := inspector{w, map[*shard.Replica]uint64{}, map[[2]uint64]string{}, map[base.ShardID]uint64{}}
 	var replicas []*shard.Replica
 	numbers := w.plan.shardNumbers()
 	for w.sleepUnless(inspectEvery, w.healed) {
-		for id := range shard.ShardID(numbers) {
+		for id := range base.ShardID(numbers) {
 			replicas = replicas[:0]
 			for _, m := range w.machines {
 				if node := m.running(); node != nil && node.Table().ShardByID(id) != nil {

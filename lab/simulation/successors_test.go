@@ -18,9 +18,9 @@ import (
 	"vertebra/bench/workloads"
 	"vertebra/cluster"
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/base"
 	"vertebra/cluster/faultpoint"
 	"vertebra/cluster/recovery"
-	"vertebra/cluster/shard"
 	"vertebra/lab/labdisk"
 )
 
@@ -128,7 +128,7 @@ func (b *backups) restore(w *world, d *rand.Rand, machines []*machine, moment ar
 // recover recovers a cluster from a survivor, and adds other nodes. It reports false if the disk lacks a shard.
 func (b *backups) recover(w *world, d *rand.Rand, machines []*machine, from survivor) bool {
 	m := from.machine
-	s := successor{Name: fmt.Sprintf("the recovery of %s at %v", m.name, from.at), Lost: from.at, CompleteTo: map[shard.ShardID]time.Duration{}}
+	s := successor{Name: fmt.Sprintf("the recovery of %s at %v", m.name, from.at), Lost: from.at, CompleteTo: map[base.ShardID]time.Duration{}}
 	w.logf("SUCCESSOR %s", s.Name)
 	m.emptyDisk()
 	m.insert(from.disk)

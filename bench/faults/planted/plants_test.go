@@ -84,25 +84,25 @@ func plants() []plant {
 		{
 			name: "a search creates its iterator before it reads the visible index",
 			edits: []edit{{
-				"cluster/shard/search_views.go", "\tif at, err = s.openEach((*storage.Shard).LazyView);",
-				"\tearly, _, err := s.replicas[0].StateView(s.ctx)\n\tif err != nil {\n\t\treturn at, AsNoReplica(err)\n\t}\n" +
+				"cluster/requests/search_views.go", "\tif at, err = s.openEach((*storage.Shard).LazyView);",
+				"\tearly, _, err := s.replicas[0].StateView(s.ctx)\n\tif err != nil {\n\t\treturn at, shard.AsNoReplica(err)\n\t}\n" +
 					"\tdefer early.Close()\n\tif at, err = s.openEach((*storage.Shard).LazyView);",
 			}, {
-				"cluster/shard/search_views.go", "storage.GroupViews(s.Views)", "storage.GroupViews(append(s.Views, early))",
+				"cluster/requests/search_views.go", "storage.GroupViews(s.Views)", "storage.GroupViews(append(s.Views, early))",
 			}, {
 				"storage/view_group.go", "\tfor _, v := range views {\n",
 				"\tearly := views[len(views)-1]\n\tg.iterators, early.own = early.own, g.iterators\n" +
 					"\tg.views = views[:len(views)-1]\n\tfor _, v := range g.views {\n",
 			}},
 			slow: []edit{{
-				"cluster/shard/search_views.go", "\ts.Views = make(",
-				"\t<-s.replicas[0].Clock.Base.After(RefreshInterval)\n\ts.Views = make(",
+				"cluster/requests/search_views.go", "\ts.Views = make(",
+				"\t<-s.replicas[0].Clock.Base.After(shard.RefreshInterval)\n\ts.Views = make(",
 			}},
 			pkg: "./cluster", test: "^TestLinearizableWithWritesDuringSearches$",
 		},
 		{
 			name: "a record that a hint omits counts as absent", nodes: 5,
-			edits: []edit{{"cluster/shard/remote_bundle.go", "slices.Contains(b.hint.Tables, table) && ", ""}},
+			edits: []edit{{"cluster/requests/remote_bundle.go", "slices.Contains(b.hint.Tables, table) && ", ""}},
 			pkg:   "./cluster", test: "^TestHintsDoNotChangeReads$",
 		},
 		{
@@ -137,12 +137,12 @@ func plants() []plant {
 		},
 		{
 			name: "a leased read does not wait for what the log has", leases: true,
-			edits: []edit{{"cluster/shard/view_open.go", "return ahead.ForSlot(slot)", "return 0"}},
+			edits: []edit{{"cluster/requests/view_open.go", "return ahead.ForSlot(slot)", "return 0"}},
 			pkg:   "./cluster", test: "^TestALeasedReadSeesWhatWasAcknowledged$",
 		},
 		{
 			name: "a leased search does not wait for what the log has", leases: true,
-			edits: []edit{{"cluster/shard/search_conflicts.go", "return ahead.ForSearch(matches)", "return 0 * ahead.ForSearch(matches)"}},
+			edits: []edit{{"cluster/requests/search_conflicts.go", "return ahead.ForSearch(matches)", "return 0 * ahead.ForSearch(matches)"}},
 			pkg:   "./cluster", test: "^TestLeasedReadsAreCurrentThroughFaults$",
 		},
 		{
@@ -152,17 +152,17 @@ func plants() []plant {
 		},
 		{
 			name: "a leased search ignores pending writes to its hits", leases: true,
-			edits: []edit{{"cluster/shard/search.go", "if slices.ContainsFunc(hits, found.skipped.has) {", "if len(hits) < 0 {"}},
+			edits: []edit{{"cluster/requests/search.go", "if slices.ContainsFunc(hits, found.skipped.has) {", "if len(hits) < 0 {"}},
 			pkg:   "./cluster", test: "^TestLeasedReadsAreCurrentThroughFaults$",
 		},
 		{
 			name: "a leased search ignores pending writes to survivors", leases: true,
-			edits: []edit{{"cluster/shard/search.go", "err = found.checkSurvivors()", "_ = found"}},
+			edits: []edit{{"cluster/requests/search.go", "err = found.checkSurvivors()", "_ = found"}},
 			pkg:   "./cluster", test: "^TestLeasedReadsAreCurrentThroughFaults$",
 		},
 		{
 			name: "a rejection ignores pending writes to what it has read", leases: true,
-			edits: []edit{{"cluster/shard/txn.go", "view.guarded = true", "view.guarded = false"}},
+			edits: []edit{{"cluster/requests/txn.go", "view.guarded = true", "view.guarded = false"}},
 			pkg:   "./cluster", test: "^TestLeasedReadsAreCurrentThroughFaults$",
 		},
 		{
@@ -197,7 +197,7 @@ func plants() []plant {
 		},
 		{
 			name:  "a bounded read takes any age",
-			edits: []edit{{"cluster/shard/view_open.go", "if age > f.MaxAge {", "if false {"}},
+			edits: []edit{{"cluster/shard/await.go", "if age > f.MaxAge {", "if false {"}},
 			mix:   "pause", nodes: 3, during: 30 * time.Second,
 		},
 		{
@@ -217,8 +217,8 @@ func plants() []plant {
 		},
 		{
 			name:  "a cancelled duplicate keeps its view",
-			edits: []edit{{"cluster/shard/race.go", "rc.discard(c.result)", ""}},
-			pkg:   "./cluster/shard", test: "^TestRaceServesEveryShardOnce$",
+			edits: []edit{{"cluster/requests/race.go", "rc.discard(c.result)", ""}},
+			pkg:   "./cluster/requests", test: "^TestRaceServesEveryShardOnce$",
 		},
 		{
 			name:  "a nominated release forgets what it was going to give",
@@ -287,9 +287,12 @@ func plants() []plant {
 			splits: true,
 		},
 		{
-			name:  "a frozen shard answers reads",
-			edits: []edit{{"cluster/shard/view_open.go", "return b.MergeTarget != 0 || !b.Owns(slot)", "return !b.Owns(slot)"}, {"cluster/shard/view_open.go", "if r.State.Bounds().MergeTarget != 0 {", "if false {"}},
-			pkg:   "./cluster", test: "^TestMergeOutlivesItsLeader$",
+			name: "a frozen shard answers reads",
+			edits: []edit{
+				{"cluster/shard/await.go", "return b.MergeTarget != 0 || !b.Owns(slot)", "return !b.Owns(slot)"},
+				{"cluster/requests/view_open.go", "if r.State.Bounds().MergeTarget != 0 {", "if false {"},
+			},
+			pkg: "./cluster", test: "^TestMergeOutlivesItsLeader$",
 			splits: true,
 		},
 		{
@@ -323,7 +326,7 @@ func plants() []plant {
 		},
 		{
 			name: "a cut counts without a proof", backups: true, shards: 3,
-			edits: []edit{{"cluster/shard/hold.go", "if held == 0 {\n\t\t\treturn ErrNotLeader", "if held >= 0 {\n\t\t\treturn nil"}},
+			edits: []edit{{"cluster/shard/hold.go", "if held == 0 {\n\t\t\treturn base.ErrNotLeader", "if held >= 0 {\n\t\t\treturn nil"}},
 			pkg:   "./cluster/backup/e2e", test: "^TestHoldDelaysAcknowledgements$",
 		},
 		{

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
-	"vertebra/cluster/shard"
 	"vertebra/storage/record"
 )
 
@@ -90,7 +90,7 @@ type killable struct {
 	calls sync.RWMutex
 }
 
-func (k *killable) decide(b *testing.B, subject record.Subject, id record.RequestID, rule shard.TxnFunc) (shard.TxnResult, error) {
+func (k *killable) decide(b *testing.B, subject record.Subject, id record.RequestID, rule base.TxnFunc) (base.TxnResult, error) {
 	k.calls.RLock()
 	defer k.calls.RUnlock()
 	return k.Update(b.Context(), subject, id, rule)

@@ -11,8 +11,10 @@ import (
 	"time"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/jobs"
+	"vertebra/cluster/requests"
 	"vertebra/cluster/shard"
 	"vertebra/storage/record"
 )
@@ -183,7 +185,7 @@ func TestUnavailableShardCausesNoDeadLetters(t *testing.T) {
 			return jobs.EnqueueMutation(v, key, "m1", long, 3*jobs.MaxRetryAge, []string{"first"}, []cluster.Delivery{{To: "m1"}})
 		})
 		for failed, givesUp := range map[error]bool{
-			errors.New("closed"): true, shard.Retry(cluster.ErrUnavailable, time.Second): false, shard.Retry(cluster.ErrReadOnly, time.Second): false,
+			errors.New("closed"): true, base.Retry(cluster.ErrUnavailable, time.Second): false, base.Retry(cluster.ErrReadOnly, time.Second): false,
 		} {
 			Update(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
 				first, err := jobs.ReadQueue(v, key, "m1", jobs.DeliveryCount)
@@ -208,7 +210,7 @@ func TestStuckDeliveryBecomesDeadLetter(t *testing.T) {
 			deliver := c.Outbox.Deliver
 			c.Outbox.Deliver = func(v record.Reader, to record.Subject, deliveries []cluster.Delivery, now time.Time) (record.Mutation, error) {
 				if slices.ContainsFunc(deliveries, func(d cluster.Delivery) bool { return string(d.Body) == "s stuck" }) {
-					return record.Mutation{}, shard.Retry(cluster.ErrOverloaded, time.Second)
+					return record.Mutation{}, base.Retry(cluster.ErrOverloaded, time.Second)
 				}
 				return deliver(v, to, deliveries, now)
 			}
@@ -317,7 +319,7 @@ func TestReplayCoversRetainedEvents(t *testing.T) {
 		}
 		for _, s := range n.Table().Shards() {
 			run := &jobs.OutboxRun{Jobs: jobs.Of(s.Local())}
-			v, err := run.Jobs.Replica.View(t.Context())
+			v, err := requests.LocalView(t.Context(), run.Jobs.Replica)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -325,7 +327,7 @@ func TestReplayCoversRetainedEvents(t *testing.T) {
 				t.Fatal(err)
 			}
 			v.Close()
-			v, err = run.Jobs.Replica.View(t.Context())
+			v, err = requests.LocalView(t.Context(), run.Jobs.Replica)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"vertebra/cluster/base"
 	"vertebra/index"
 	"vertebra/storage"
 	"vertebra/storage/record"
@@ -21,9 +22,6 @@ const candidateLimit = 200_000
 // postingLimit is the maximum number of postings that a search scans, including those rejected by key alone. A posting
 // costs about a tenth as much as a candidate.
 const postingLimit = 10 * candidateLimit
-
-// ErrTooBroad means that a search exceeded its limit of candidates.
-var ErrTooBroad = errors.New("cluster: search too broad")
 
 // Source is the state that an attempt reads.
 type Source struct {
@@ -307,7 +305,7 @@ func (s *Search) countPostings(n int) error {
 		return ErrWide
 	}
 	if s.passed > postingLimit || s.query.MaxPostings > 0 && s.passed > s.query.MaxPostings {
-		return ErrTooBroad
+		return base.ErrTooBroad
 	}
 	if s.passed%256 < n && s.ctx.Err() != nil {
 		return s.ctx.Err()
@@ -367,7 +365,7 @@ func (s *Search) countCandidate(cost time.Duration) error {
 	case s.enough > 0 && s.looked > s.enough:
 		return ErrWide
 	case s.looked > candidateLimit:
-		return ErrTooBroad
+		return base.ErrTooBroad
 	case s.looked%256 == 0 && s.ctx.Err() != nil:
 		return s.ctx.Err()
 	}

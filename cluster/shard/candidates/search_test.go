@@ -8,6 +8,7 @@ import (
 	"slices"
 	"testing"
 
+	"vertebra/cluster/base"
 	"vertebra/index"
 	"vertebra/storage"
 	"vertebra/storage/record"
@@ -140,7 +141,7 @@ func TestScansAreBounded(t *testing.T) {
 	}
 	long := New(t.Context(), q, true, false)
 	long.passed = postingLimit - 300
-	if err := long.Run(source); !errors.Is(err, ErrTooBroad) {
+	if err := long.Run(source); !errors.Is(err, base.ErrTooBroad) {
 		t.Errorf("beyond the limit: %v", err)
 	}
 }

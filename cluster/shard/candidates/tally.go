@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 
+	"vertebra/cluster/base"
 	"vertebra/index"
 	"vertebra/storage"
 	"vertebra/storage/record"
@@ -29,7 +30,7 @@ type shardTally struct {
 // since then.
 func (s *Search) tally() error {
 	if s.open != nil {
-		return ErrTooBroad // the postings do not cover the query
+		return base.ErrTooBroad // the postings do not cover the query
 	}
 	t := s.query.Tally
 	for i, view := range s.source.Views {

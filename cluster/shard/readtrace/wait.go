@@ -130,6 +130,13 @@ func (w Wait) Reassign(to Cause, d time.Duration) {
 	l.Local[to] += taken
 }
 
+// BlameLeader reassigns a wait for a leader that has failed. A request that ends first shows no such failure.
+func (w Wait) BlameLeader(ctx context.Context) {
+	if ctx.Err() == nil {
+		w.Reassign(Election, All)
+	}
+}
+
 // Explain replaces part of the wait's time so far with the times that another node has reported.
 func (w Wait) Explain(remote *Times) {
 	l := w.ledger
