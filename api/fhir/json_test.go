@@ -44,26 +44,27 @@ func TestParseJSONIsStrict(t *testing.T) {
 		{"[" + strings.Repeat("0,", fhir.MaxValues) + "0]", fmt.Sprint(fhir.MaxValues - 1), "too many values"},
 		{"{\"a\":\"\xff\"}", "a", "invalid UTF-8"},
 		{"{\"a\":[1,\"\\n\xc3\"]}", "a/1", "invalid UTF-8"},
-		{`{"a":"\ud83d"}`, "a", `bad \u escape`},
-		{`{"a":"\ud83d\u0041"}`, "a", `bad \u escape`},
-		{`{"a":"\u00g0"}`, "a", `bad \u escape`},
-		{`{"a":"\u00"`, "a", `bad \u escape`},
-		{`{"a":"\x"}`, "a", "bad escape"},
-		{"{\"a\":\"\n\"}", "a", "control character in a string"},
-		{"{\"a\":\"\\t\n\"}", "a", "control character in a string"},
-		{`{"a":01}`, "", "expected ',' or '}'"},
-		{`{"a":-}`, "a", "bad number"},
-		{`{"a":1.}`, "a", "bad number"},
-		{`{"a":1e}`, "a", "bad number"},
-		{`{"a":.5}`, "a", "not a JSON value"},
-		{`{"a":nul}`, "a", "not a JSON value"},
-		{`{"a" 1}`, "a", "expected ':'"},
-		{`{a:1}`, "", "expected a member name"},
-		{`{"a":1,}`, "", "expected a member name"},
-		{`[1,]`, "1", "not a JSON value"},
-		{`[1 2]`, "", "expected ',' or ']'"},
+		{`{"a":"\ud83d"}`, "a", "invalid surrogate pair in string"},
+		{`{"a":"\ud83d\u0041"}`, "a", "invalid surrogate pair in string"},
+		{`{"a":"\u00g0"}`, "a", "invalid escape sequence in string"},
+		{`{"a":"\u00"`, "a", "invalid escape sequence in string"},
+		{`{"a":"\x"}`, "a", "invalid escape sequence in string"},
+		{"{\"a\":\"\n\"}", "a", "invalid character in string (expecting non-control character)"},
+		{"{\"a\":\"\\t\n\"}", "a", "invalid character in string (expecting non-control character)"},
+		{`{"a":01}`, "", "invalid character after object value (expecting ',' or '}')"},
+		{`{"a":-}`, "a", "invalid character in number (expecting digit)"},
+		{`{"a":1.}`, "a", "invalid character in number (expecting digit)"},
+		{`{"a":1e}`, "a", "invalid character in number (expecting digit)"},
+		{`{"a":.5}`, "a", "invalid character at start of value"},
+		{`{"a":nul}`, "a", "invalid character in literal null (expecting 'l')"},
+		{`{"a" 1}`, "a", "invalid character after object name (expecting ':')"},
+		{`{a:1}`, "", "invalid character at start of value"},
+		{`{"a":1,}`, "", "invalid character at start of value"},
+		{`[1,]`, "", "invalid character at start of value"},
+		{`[1 2]`, "", "invalid character after array element (expecting ',' or ']')"},
 		{`{"a":"b`, "a", "unexpected end"},
-		{`{"a":"b\`, "a", "bad escape"},
+		{`{"a":"b\`, "a", "unexpected end"},
+		{`{"a":"\ud83d in Ann"}`, "a", "invalid surrogate pair in string"},
 		{`"`, "", "unexpected end"},
 	} {
 		_, err := fhir.ParseJSON([]byte(c.text))
@@ -80,11 +81,11 @@ func TestParseJSONIsStrict(t *testing.T) {
 
 func TestSyntaxErrorNamesThePlace(t *testing.T) {
 	_, err := fhir.ParseJSON([]byte(`{"a":[x]}`))
-	if got, want := err.Error(), "not a JSON value at byte 6 in 'a/0'"; got != want {
+	if got, want := err.Error(), "invalid character at start of value at byte 6 in 'a/0'"; got != want {
 		t.Errorf("%q, want %q", got, want)
 	}
 	_, err = fhir.ParseJSON([]byte(`x`))
-	if got, want := err.Error(), "not a JSON value at byte 0"; got != want {
+	if got, want := err.Error(), "invalid character at start of value at byte 0"; got != want {
 		t.Errorf("%q, want %q", got, want)
 	}
 }

@@ -67,7 +67,7 @@ func TestPatchEnvelope(t *testing.T) {
 			r.Body = []byte(`[` + strings.Repeat(replace+",", 100) + replace + `]`)
 		}, "400 INVALID_UPDATE Invalid update with error - more than 100 patches"},
 		{"no JSON", func(r *demographics.PatchRequest) { r.Body = []byte(`{"patches":[{"op":}]}`) },
-			"400 INVALID_UPDATE Invalid update with error - the request is not valid JSON - not a JSON value at byte 18 in 'patches/0/op'"},
+			"400 INVALID_UPDATE Invalid update with error - the request is not valid JSON - missing value after object name at byte 18 in 'patches/0/op'"},
 		{"a duplicate", func(r *demographics.PatchRequest) { r.Body = []byte(`{"patches":[],"patches":[]}`) },
 			"400 INVALID_UPDATE Invalid update with error - the request is not valid JSON - duplicate member at byte 23 in 'patches'"},
 		{"too large", func(r *demographics.PatchRequest) { r.Body = make([]byte, 1<<20) }, "400 INVALID_UPDATE Invalid update with error - the request is too large: the limit is 262144 bytes"},

@@ -260,7 +260,7 @@ func TestSearchParameters(t *testing.T) {
 		{pointers.Consumer, "_search", "", []expect{none}},
 		{pointers.Consumer, "_search", "{}", []expect{body(subject, "Field required")}},
 		{pointers.Consumer, "_search", "[]", []expect{body("body", "Input should be an object")}},
-		{pointers.Consumer, "_search", "{", []expect{body("body", "expected a member name at byte 1")}},
+		{pointers.Consumer, "_search", "{", []expect{body("body", "unexpected end at byte 1")}},
 		{pointers.Consumer, "_search", in(goodIn, `"extra":{}`), []expect{body("extra", "Extra inputs are not permitted")}},
 		{pointers.Consumer, "_search", in(`"subject:identifier":5`), []expect{body(subject, "Input should be a valid string")}},
 		{pointers.Consumer, "_search", in(goodIn, `"type":5`), []expect{body("type", "Input should be a valid string")}},

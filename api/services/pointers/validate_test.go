@@ -16,7 +16,7 @@ func TestStructure(t *testing.T) {
 		want       []expect
 	}{
 		{"no body", "", []expect{{400, "invalid", "BAD_REQUEST", "Request body is required", ""}}},
-		{"no JSON", "{", []expect{parsed("body", "expected a member name at byte 1")}},
+		{"no JSON", "{", []expect{parsed("body", "unexpected end at byte 1")}},
 		{"a list", "[]", []expect{parsed("body", "Input should be an object")}},
 		{"nothing in it", "{}", []expect{parsed("resourceType", "Field required"), parsed("status", "Field required"), parsed("content", "Field required")}},
 		{"another resource", pointer("resourceType", `"Patient"`), []expect{parsed("resourceType", "Input should be 'DocumentReference'")}},
