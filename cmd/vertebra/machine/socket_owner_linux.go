@@ -1,15 +1,12 @@
 package machine
 
 import (
-	"bufio"
-	"encoding/binary"
 	"errors"
-	"fmt"
-	"io"
+	"net"
 	"net/netip"
 	"os"
-	"strconv"
-	"strings"
+
+	"github.com/prometheus/procfs"
 )
 
 var errNoSocket = errors.New("no process on this machine has the connection open")
@@ -31,54 +28,34 @@ func SocketOwner(from, to netip.AddrPort) (uid int, err error) {
 	return 0, err
 }
 
+// ownerInTable looks for a connection in the table of one version of IP.
 func ownerInTable(ipv6 bool, from, to netip.AddrPort) (uid int, err error) {
-	name := "/proc/self/net/tcp"
-	if ipv6 {
-		name += "6"
+	process, err := procfs.NewFS("/proc/self") // a service manager may hide /proc/net
+	if err != nil {
+		return 0, err
 	}
-	table, err := os.Open(name)
+	//lint:ignore SA1019 The replacement needs netlink.
+	read, readIPv6 := process.NetTCP, process.NetTCP6
+	if ipv6 {
+		read = readIPv6
+	}
+	sockets, err := read()
 	if ipv6 && errors.Is(err, os.ErrNotExist) { // IPv6 is disabled
 		return 0, errNoSocket
 	}
 	if err != nil {
 		return 0, err
 	}
-	defer table.Close()
-	return findOwner(table, tableAddress(from, ipv6), tableAddress(to, ipv6))
-}
-
-// tableAddress formats an address as the kernel does: in hexadecimal, as words in the machine's byte order.
-func tableAddress(address netip.AddrPort, ipv6 bool) string {
-	octets := address.Addr().Unmap().AsSlice()
-	if ipv6 {
-		octets = new(address.Addr().As16())[:]
-	}
-	var text strings.Builder
-	for i := 0; i < len(octets); i += 4 {
-		fmt.Fprintf(&text, "%08X", binary.NativeEndian.Uint32(octets[i:]))
-	}
-	return fmt.Sprintf("%s:%04X", &text, address.Port())
-}
-
-// findOwner searches a table in the format of /proc/net/tcp.
-func findOwner(table io.Reader, from, to string) (uid int, err error) {
-	const local, remote, owner, inode = 1, 2, 7, 9
-	rows := bufio.NewScanner(table)
-	for rows.Scan() {
-		if !strings.Contains(rows.Text(), from) {
-			continue
-		}
-		fields := strings.Fields(rows.Text())
-		if len(fields) <= inode || fields[local] != from || fields[remote] != to {
-			continue
-		}
+	for _, s := range sockets {
 		// A socket that its process has closed has no inode, and the kernel may list it as root's.
-		if fields[inode] != "0" {
-			return strconv.Atoi(fields[owner])
+		if s.Inode != 0 && isAddress(from, s.LocalAddr, s.LocalPort) && isAddress(to, s.RemAddr, s.RemPort) {
+			return int(s.UID), nil
 		}
-	}
-	if err := rows.Err(); err != nil {
-		return 0, err
 	}
 	return 0, errNoSocket
+}
+
+// isAddress reports whether an IP address and a port are those of want, in either version of IP.
+func isAddress(want netip.AddrPort, ip net.IP, port uint64) bool {
+	return port == uint64(want.Port()) && ip.Equal(want.Addr().AsSlice())
 }

@@ -5,7 +5,6 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"strings"
 	"testing"
 )
 
@@ -34,16 +33,4 @@ func TestSocketOwner(t *testing.T) {
 			t.Errorf("%s: a closed socket belongs to user %d, %v", address, uid, err)
 		}
 	}
-}
-
-func FuzzFindOwner(f *testing.F) {
-	const from, to = "0100007F:A001", "0100007F:1B9E"
-	const row = "0: " + from + " " + to + " 01 00000000:00000000 00:00000000 00000000 1000 0 77 1\n"
-	f.Add("1: " + to + " " + from + " 01 00000000:00000000 00:00000000 00000000 0 0 78 1")
-	f.Fuzz(func(t *testing.T, other string) {
-		uid, err := findOwner(strings.NewReader(other+"\n"+row), from, to)
-		if err == nil && uid != 1000 && strings.Index(other, from) >= strings.LastIndex(other, to) {
-			t.Errorf("got user %d", uid)
-		}
-	})
 }
