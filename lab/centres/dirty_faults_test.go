@@ -14,8 +14,9 @@ const (
 	forgottenRead = 1600 * time.Millisecond
 )
 
-// heavyLoss resembles TCP over a link that loses 30% of its packets.
-var heavyLoss = simnet.Conditions{Loss: 0.3, Timeout: 240 * time.Millisecond}
+// heavyLoss resembles TCP over a link that loses 30% of its packets. Four losses in succession would take
+// longer than a request may, so there are at most two. The simulator checks safety without that limit.
+var heavyLoss = simnet.Conditions{Loss: 0.3, Timeout: 240 * time.Millisecond, MaxLosses: 2}
 
 // between selects both directions of the links from one data centre to some others.
 func between(centre int, others ...int) func(from, to *node) bool {

@@ -112,6 +112,9 @@ type Conditions struct {
 	// If set, Timeout replaces Recovery with the behaviour of TCP under heavy loss: a loss holds up all streams for
 	// Timeout, which doubles each time that the retransmission is lost too. Data that waits is not lost separately.
 	Timeout time.Duration
+	// If set, MaxLosses limits how often one transmission is lost in succession. A test with a time limit needs that, or
+	// its verdict would depend on a draw.
+	MaxLosses int
 }
 
 // A link without faults has the latency of one data centre.
@@ -161,7 +164,7 @@ func (l *Link) Degrade(c Conditions) (restore func()) {
 			l.Conditions = Conditions{
 				l.Delay + f.Delay, l.Jitter + f.Jitter, max(l.Loss, f.Loss), l.Cut || f.Cut, l.Echo || f.Echo,
 				min(cmp.Or(l.BytesPerSecond, f.BytesPerSecond), cmp.Or(f.BytesPerSecond, l.BytesPerSecond)),
-				max(l.Recovery, f.Recovery), max(l.Timeout, f.Timeout),
+				max(l.Recovery, f.Recovery), max(l.Timeout, f.Timeout), max(l.MaxLosses, f.MaxLosses),
 			}
 		}
 		if !l.Cut {
@@ -197,7 +200,7 @@ func (l *Link) carry(what string, reliable bool, arrive func()) {
 	delay, lost := usualDelay+l.Delay+UpTo(l.dice, usualJitter+l.Jitter), l.Cut
 	timesOut := reliable && l.Timeout > 0
 	waits := timesOut && l.bus.Now()+delay < l.recovered
-	for tries := 0; !waits && l.Loss > 0 && l.dice.Float64() < l.Loss && tries < 8; tries++ {
+	for tries := 0; !waits && l.Loss > 0 && l.dice.Float64() < l.Loss && tries < cmp.Or(l.MaxLosses, 8); tries++ {
 		lost = true
 		delay += cmp.Or(l.Timeout, resend) << tries
 	}
