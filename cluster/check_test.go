@@ -13,6 +13,7 @@ import (
 	"vertebra/cluster/shard"
 	"vertebra/cluster/shard/candidates"
 	"vertebra/index"
+	"vertebra/index/engine"
 	"vertebra/storage/record"
 )
 
@@ -51,15 +52,15 @@ func TestCheckFindsIndexErrors(t *testing.T) {
 	t.Parallel()
 	for problem, plant := range map[string]func(n *cluster.Node, r *shard.Replica) error{
 		"lacks a document": func(n *cluster.Node, r *shard.Replica) error {
-			return n.Host().Index.Append([]index.Update{{Slot: uint16(PatientKey("s1").Slot()), ID: candidates.DocumentID(PatientKey("s1")), Profile: 1}}, index.Position{Shard: uint16(r.ID), Index: r.State.AppliedIndex()})
+			return n.Host().Index.Append([]engine.Update{{Slot: uint16(PatientKey("s1").Slot()), ID: candidates.DocumentID(PatientKey("s1")), Profile: 1}}, engine.Position{Shard: uint16(r.ID), Index: r.State.AppliedIndex()})
 		},
 		"not in the store": func(n *cluster.Node, r *shard.Replica) error {
-			return n.Host().Index.Append([]index.Update{{Slot: uint16(PatientKey("nobody").Slot()), ID: candidates.DocumentID(PatientKey("nobody")), Profile: 1,
-				Document: index.Document{}.With(FieldTown, "hull")}}, index.Position{Shard: uint16(r.ID), Index: r.State.AppliedIndex()})
+			return n.Host().Index.Append([]engine.Update{{Slot: uint16(PatientKey("nobody").Slot()), ID: candidates.DocumentID(PatientKey("nobody")), Profile: 1,
+				Document: index.Document{}.With(FieldTown, "hull")}}, engine.Position{Shard: uint16(r.ID), Index: r.State.AppliedIndex()})
 		},
 		"terms differ": func(n *cluster.Node, r *shard.Replica) error {
-			return n.Host().Index.Append([]index.Update{{Slot: uint16(PatientKey("s1").Slot()), ID: candidates.DocumentID(PatientKey("s1")), Profile: 1,
-				Document: index.Document{}.With(FieldTown, "hull")}}, index.Position{Shard: uint16(r.ID), Index: r.State.AppliedIndex()})
+			return n.Host().Index.Append([]engine.Update{{Slot: uint16(PatientKey("s1").Slot()), ID: candidates.DocumentID(PatientKey("s1")), Profile: 1,
+				Document: index.Document{}.With(FieldTown, "hull")}}, engine.Position{Shard: uint16(r.ID), Index: r.State.AppliedIndex()})
 		},
 	} {
 		RunSimulated(t, problem, func(t *testing.T) {

@@ -51,7 +51,7 @@ func FuzzDocument(f *testing.F) {
 			again = append(again, Document(nil).With(field, v)...)
 		}
 		p.Postings(d)
-		p.distinctTerms(d)
+		p.DistinctTerms(d)
 		if d.Check() == nil && again.Check() != nil {
 			t.Fatalf("%q is whole, its copy is not", raw)
 		}

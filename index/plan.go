@@ -216,7 +216,7 @@ func (c *Composite) scans(heads [][]byte, spans []span) []Scan {
 	var scans []Scan
 	for _, head := range heads {
 		for _, s := range spans {
-			scan := Scan{Field: c.Number, Low: append(slices.Clone(head), s.low...), High: successor(head)}
+			scan := Scan{Field: c.Number, Low: append(slices.Clone(head), s.low...), High: Successor(head)}
 			if s.high != nil {
 				scan.High = append(slices.Clone(head), s.high...)
 			}
@@ -226,9 +226,9 @@ func (c *Composite) scans(heads [][]byte, spans []span) []Scan {
 	return scans
 }
 
-// successor returns the least string that is greater than every string that starts
+// Successor returns the least string that is greater than every string that starts
 // with prefix; nil when there is none.
-func successor(prefix []byte) []byte {
+func Successor(prefix []byte) []byte {
 	for i := len(prefix) - 1; i >= 0; i-- {
 		if prefix[i] < 0xff {
 			next := slices.Clone(prefix[:i+1])
@@ -307,7 +307,7 @@ func (p Part) spans(c *Criterion, last bool) []span {
 			if start = p.cut(start); start == "" {
 				return nil
 			}
-			spans = append(spans, span{[]byte(start), successor([]byte(start))})
+			spans = append(spans, span{[]byte(start), Successor([]byte(start))})
 		}
 		// Drop prefixes that are covered by a shorter one.
 		slices.SortFunc(spans, func(a, b span) int { return bytes.Compare(a.low, b.low) })

@@ -3,7 +3,6 @@ package index
 import (
 	"math/rand/v2"
 	"testing"
-	"time"
 )
 
 // unindexed is a field of person that has no terms.
@@ -27,22 +26,5 @@ func TestSameTermsImpliesEqualDigests(t *testing.T) {
 	}
 	if same == 0 {
 		t.Error("no different documents had the same terms")
-	}
-}
-
-// The engine indexes the first update of the batch, and searches match the second update while it is queued.
-func TestSameTermsBehindAQueuedUpdate(t *testing.T) {
-	e, smith := open(t, Options{BatchInterval: time.Hour}), named("smith", "19700314")
-	feed(t, e, entry{Shard: 1, Index: 7, ID: "a", Profile: 1, Document: smith})
-	later := Update{Slot: 1, ID: "a", Profile: 1, Document: smith.With(unindexed, "x"), SameTerms: true}
-	if err := e.Append([]Update{later}, Position{1, 8}); err != nil {
-		t.Fatal(err)
-	}
-	for range 2 {
-		wantFound(t, found(t, e, []uint16{1}, is(family, "smith"), is(unindexed, "x")), "1/a")
-		flush(t, e)
-	}
-	if got := e.Indexed(1); got != 8 {
-		t.Errorf("indexed through %d, want 8", got)
 	}
 }

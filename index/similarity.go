@@ -61,8 +61,8 @@ func jaro(x, y []rune) float64 {
 // maxEditBytes limits the length of compared values, so that the table fits on the stack.
 const maxEditBytes = 64
 
-// tooManyEdits represents any distance above 2.
-const tooManyEdits = 3
+// TooManyEdits represents any distance above 2.
+const TooManyEdits = 3
 
 // EditDistance returns the edit distance between two folded values, counting insertions, deletions, substitutions and adjacent
 // transpositions. It returns 3 for any distance above 2, and for unequal values longer than 64 bytes. It compares
@@ -71,8 +71,8 @@ func EditDistance(a, b string) int {
 	if a == b {
 		return 0
 	}
-	if max(len(a), len(b)) > maxEditBytes || max(len(a)-len(b), len(b)-len(a)) >= tooManyEdits {
-		return tooManyEdits
+	if max(len(a), len(b)) > maxEditBytes || max(len(a)-len(b), len(b)-len(a)) >= TooManyEdits {
+		return TooManyEdits
 	}
 	// The optimal string alignment distance.
 	var rows [3][maxEditBytes + 1]int
@@ -94,10 +94,10 @@ func EditDistance(a, b string) int {
 			}
 			least = min(least, row[j])
 		}
-		if least >= tooManyEdits {
-			return tooManyEdits
+		if least >= TooManyEdits {
+			return TooManyEdits
 		}
 		before, last, row = last, row, before
 	}
-	return min(last[len(b)], tooManyEdits)
+	return min(last[len(b)], TooManyEdits)
 }

@@ -6,6 +6,8 @@ import (
 	"math"
 	"slices"
 	"unicode/utf8"
+
+	"github.com/cespare/xxhash/v2"
 )
 
 // All terms are stored in one bleve field, with the prefix shown below. Having one dictionary per segment instead of
@@ -19,9 +21,9 @@ const maxStart = 4
 // maxTermBytes is the length to which a term's value is truncated. Longer values are still found as candidates.
 const maxTermBytes = 256
 
-// maxAlternatives bounds the terms that one requirement is made of. Beyond it
+// MaxAlternatives bounds the terms that one requirement is made of. Beyond it
 // the requirement is dropped: the other ones find the candidates.
-const maxAlternatives = 1024
+const MaxAlternatives = 1024
 
 // Term kind prefixes, as stored on disk.
 const (
@@ -35,19 +37,20 @@ const (
 )
 
 func term(profile uint8, f Field, kind byte, value string) string {
-	return string(appendTerm(make([]byte, 0, 64), profile, f, kind, value))
+	return string(AppendTerm(make([]byte, 0, 64), profile, f, kind, value))
 }
 
-func appendTerm(b []byte, profile uint8, f Field, kind byte, value string) []byte {
+// AppendTerm appends the term that has the given parts.
+func AppendTerm(b []byte, profile uint8, f Field, kind byte, value string) []byte {
 	b = append(b, profile, byte(f), kind)
 	return append(b, value[:min(len(value), maxTermBytes)]...)
 }
 
-// termFunc receives the parts of a term, so that indexing need not allocate each one.
-type termFunc func(profile uint8, f Field, kind byte, value string)
+// TermFunc receives the parts of a term, so that indexing need not allocate each one.
+type TermFunc func(profile uint8, f Field, kind byte, value string)
 
-// termsOfValue calls add with every term of a field's value. Terms may repeat.
-func (p *Profile) termsOfValue(f Field, value string, add termFunc) {
+// TermsOfValue calls add with every term of a field's value. Terms may repeat.
+func (p *Profile) TermsOfValue(f Field, value string, add TermFunc) {
 	for _, t := range p.Terms {
 		if t.Field == f {
 			t.of(p.Number, value, add)
@@ -55,12 +58,12 @@ func (p *Profile) termsOfValue(f Field, value string, add termFunc) {
 	}
 }
 
-// distinctTerms returns the set of a document's terms.
-func (p *Profile) distinctTerms(d Document) map[string]bool {
+// DistinctTerms returns the set of a document's terms.
+func (p *Profile) DistinctTerms(d Document) map[string]bool {
 	terms := map[string]bool{}
 	add := func(profile uint8, f Field, kind byte, value string) { terms[term(profile, f, kind, value)] = true }
 	for f, value := range d.All() {
-		p.termsOfValue(f, value, add)
+		p.TermsOfValue(f, value, add)
 	}
 	return terms
 }
@@ -83,7 +86,7 @@ func (p *Profile) SameTerms(a, b Document) bool {
 }
 
 // of calls add with each term for value.
-func (t TermSpec) of(profile uint8, value string, add termFunc) {
+func (t TermSpec) of(profile uint8, value string, add TermFunc) {
 	switch t.Kind {
 	case TermExact:
 		add(profile, t.field(), kindExact, Part{PrefixLen: t.PrefixLen}.cut(value))
@@ -110,17 +113,24 @@ func (t TermSpec) of(profile uint8, value string, add termFunc) {
 	}
 }
 
-// requirement is a criterion translated into terms. A document meets it if it has one of the terms, or a term found by
+// Requirement is a criterion translated into terms. A document meets it if it has one of the terms, or a term found by
 // one of the dictionary lookups.
-type requirement struct {
-	terms   []string
-	lookups []lookup
+type Requirement struct {
+	Terms   []string
+	Lookups []Lookup
 }
 
-// requirements translates a conjunction into requirements that every matching document meets. Criteria that no term can
+// Lookup finds the terms in a dictionary that start with Head. If Edits is set, the rest of a term must be within that
+// distance of Word.
+type Lookup struct {
+	Head, Word string
+	Edits      int
+}
+
+// Requirements translates a conjunction into requirements that every matching document meets. Criteria that no term can
 // express are omitted.
-func (p *Profile) requirements(all []Criterion) []requirement {
-	var needed []requirement
+func (p *Profile) Requirements(all []Criterion) []Requirement {
+	var needed []Requirement
 	for i := range all {
 		c := &all[i]
 		if c.Op == Words && len(c.Values) == 1 && len(c.Or) == 0 {
@@ -131,38 +141,38 @@ func (p *Profile) requirements(all []Criterion) []requirement {
 		}
 		needed = p.require(needed, c)
 	}
-	// Cheapest first: if a segment fails one requirement, the rest are skipped.
-	slices.SortStableFunc(needed, func(a, b requirement) int {
-		return cmp.Or(cmp.Compare(len(a.lookups), len(b.lookups)), cmp.Compare(len(a.terms), len(b.terms)))
+	// Cheapest first: if a segment fails one Requirement, the rest are skipped.
+	slices.SortStableFunc(needed, func(a, b Requirement) int {
+		return cmp.Or(cmp.Compare(len(a.Lookups), len(b.Lookups)), cmp.Compare(len(a.Terms), len(b.Terms)))
 	})
 	return needed
 }
 
-func (p *Profile) require(needed []requirement, c *Criterion) []requirement {
-	var any requirement
+func (p *Profile) require(needed []Requirement, c *Criterion) []Requirement {
+	var any Requirement
 	for one := range c.alternatives() {
 		for _, f := range one.Fields {
 			r, ok := p.termsFor(f, one)
-			any.terms = append(any.terms, r.terms...)
-			if !ok || len(any.terms) > maxAlternatives {
+			any.Terms = append(any.Terms, r.Terms...)
+			if !ok || len(any.Terms) > MaxAlternatives {
 				return needed
 			}
-			for _, l := range r.lookups {
-				isSame := func(m lookup) bool { return m.head == l.head && m.word == l.word && m.edits == l.edits }
-				if !slices.ContainsFunc(any.lookups, isSame) {
-					any.lookups = append(any.lookups, l)
+			for _, l := range r.Lookups {
+				isSame := func(m Lookup) bool { return m.Head == l.Head && m.Word == l.Word && m.Edits == l.Edits }
+				if !slices.ContainsFunc(any.Lookups, isSame) {
+					any.Lookups = append(any.Lookups, l)
 				}
 			}
 		}
 	}
-	slices.Sort(any.terms)
-	any.terms = slices.Compact(any.terms)
+	slices.Sort(any.Terms)
+	any.Terms = slices.Compact(any.Terms)
 	return append(needed, any)
 }
 
 // termsFor returns a requirement met by every document whose field f satisfies c, using the most precise applicable
 // kind of term. It returns false if no kind applies.
-func (p *Profile) termsFor(f Field, c *Criterion) (requirement, bool) {
+func (p *Profile) termsFor(f Field, c *Criterion) (Requirement, bool) {
 	for _, kind := range []TermKind{TermExact, TermDate, TermPrefix, TermWords} {
 		at := slices.IndexFunc(p.Terms, func(t TermSpec) bool { return t.Field == f && t.Kind == kind })
 		if at < 0 {
@@ -171,15 +181,15 @@ func (p *Profile) termsFor(f Field, c *Criterion) (requirement, bool) {
 		a := termBuilder{p.Number, p.Terms[at].field(), p.Terms[at].PrefixLen}
 		if c.Op == Near || c.Op == WordPrefix {
 			if kind == TermWords {
-				var r requirement
+				var r Requirement
 				for _, v := range c.Values {
 					switch {
 					case c.Op == WordPrefix:
-						r.lookups = append(r.lookups, lookup{head: a.term(kindWord, v)})
+						r.Lookups = append(r.Lookups, Lookup{Head: a.term(kindWord, v)})
 					case c.Edits == 0:
-						r.terms = append(r.terms, a.term(kindWord, v))
+						r.Terms = append(r.Terms, a.term(kindWord, v))
 					default:
-						r.lookups = append(r.lookups, lookup{head: a.term(kindWord, ""), word: v, edits: c.Edits})
+						r.Lookups = append(r.Lookups, Lookup{Head: a.term(kindWord, ""), Word: v, Edits: c.Edits})
 					}
 				}
 				return r, true
@@ -187,10 +197,10 @@ func (p *Profile) termsFor(f Field, c *Criterion) (requirement, bool) {
 			continue
 		}
 		if terms, ok := a.terms(kind, c); ok {
-			return requirement{terms: terms}, true
+			return Requirement{Terms: terms}, true
 		}
 	}
-	return requirement{}, false
+	return Requirement{}, false
 }
 
 // termBuilder builds the query terms for one field.
@@ -239,4 +249,16 @@ func (a termBuilder) terms(kind TermKind, c *Criterion) ([]string, bool) {
 
 func (a termBuilder) term(kind byte, value string) string {
 	return term(a.profile, a.field, kind, value)
+}
+
+// TermDigest is an order-independent fingerprint of a document's terms: the sum of their hashes.
+type TermDigest uint64
+
+// Digest returns the fingerprint that d has when it is indexed correctly.
+func (p *Profile) Digest(d Document) TermDigest {
+	var sum TermDigest
+	for term := range p.DistinctTerms(d) {
+		sum += TermDigest(xxhash.Sum64String(term))
+	}
+	return sum
 }

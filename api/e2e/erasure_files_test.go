@@ -15,6 +15,7 @@ import (
 	"vertebra/cluster/clustertest"
 	"vertebra/cluster/shard"
 	"vertebra/index"
+	"vertebra/index/engine"
 	"vertebra/index/indextest"
 	"vertebra/lab/labdisk/tabletest"
 	"vertebra/lab/testenv"
@@ -103,8 +104,8 @@ const unmergeable = 125_001
 // fillSegment puts the documents that await indexing into a segment that is too large to be merged.
 func fillSegment(t *testing.T, s *spine) {
 	clustertest.Pause(t, time.Second) // they reach the engine, and wait there for more
-	updates := make([]index.Update, unmergeable)
-	filler := index.Update{
+	updates := make([]engine.Update, unmergeable)
+	filler := engine.Update{
 		Slot: uint16(record.ControlSlot), Profile: s.Host().Profiles[record.Demographics].Number,
 		Document: index.Document(nil).With(1, "x"),
 	}
@@ -112,7 +113,7 @@ func fillSegment(t *testing.T, s *spine) {
 		filler.ID = strconv.Itoa(i)
 		updates[i] = filler
 	}
-	clustertest.NoError(t, s.Host().Index.Append(updates, index.Position{}), s.Host().Index.Flush(t.Context()))
+	clustertest.NoError(t, s.Host().Index.Append(updates, engine.Position{}), s.Host().Index.Flush(t.Context()))
 }
 
 // filesWith returns the kinds of file in a data directory that have a name, as it is or once they are decoded.

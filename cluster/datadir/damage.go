@@ -13,6 +13,7 @@ import (
 
 	"vertebra/cluster/background"
 	"vertebra/index"
+	"vertebra/index/engine"
 	"vertebra/storage"
 )
 
@@ -216,7 +217,7 @@ func (d *Dir) MayBootstrap() (bool, error) {
 
 // openIndex opens the search index. If the index is corrupt, outdated or wrongly encrypted, it is deleted and later
 // rebuilt from the state.
-func (d *Dir) openIndex(o index.Options) error {
+func (d *Dir) openIndex(o engine.Options) error {
 	err := d.tryOpenIndex(o)
 	if err == nil {
 		return nil
@@ -235,7 +236,7 @@ func (d *Dir) openIndex(o index.Options) error {
 
 // tryOpenIndex opens the search index, which reads all of its files. It recovers from the panics that corrupt data
 // can cause in bleve.
-func (d *Dir) tryOpenIndex(o index.Options) (err error) {
+func (d *Dir) tryOpenIndex(o engine.Options) (err error) {
 	defer func() {
 		if r := recover(); r != nil {
 			err = fmt.Errorf("%w: %v", index.ErrDamaged, r)
@@ -243,7 +244,7 @@ func (d *Dir) tryOpenIndex(o index.Options) (err error) {
 	}()
 	o.Pace = func(int) error { return d.host.Background.Ctx.Err() }
 	o.OnBroken = func(err error) { d.ReportDamage(indexDir, indexDir, err.Error()) }
-	d.host.Index, err = index.Open(o)
+	d.host.Index, err = engine.Open(o)
 	return err
 }
 

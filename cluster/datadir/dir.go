@@ -11,7 +11,7 @@ import (
 	"vertebra/cluster/background"
 	"vertebra/cluster/shard"
 	"vertebra/consensus/pacing"
-	"vertebra/index"
+	"vertebra/index/engine"
 	"vertebra/storage"
 	"vertebra/storage/sealed"
 )
@@ -72,7 +72,7 @@ func (d *Dir) Open() (Identity, error) {
 	if err != nil {
 		return Identity{}, err
 	}
-	options := index.Options{Dir: filepath.Join(d.config.Dir, indexDir), Profiles: d.host.Workers.Indexer.Profiles(), Logger: d.host.Log, OnPersisted: d.host.Workers.Indexer.Persisted}
+	options := engine.Options{Dir: filepath.Join(d.config.Dir, indexDir), Profiles: d.host.Workers.Indexer.Profiles(), Logger: d.host.Log, OnPersisted: d.host.Workers.Indexer.Persisted}
 	// Bleve keeps every term of a batch on the heap, so a node with little memory needs smaller batches.
 	options.BatchDocuments = int(min(max(d.config.CacheBytes/(100<<10), 500), 10_000))
 	options.Builders = min(d.host.Workers.Scheduler.Cores(), max(2, int(d.config.CacheBytes/(256<<20))))

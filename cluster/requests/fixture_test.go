@@ -12,7 +12,7 @@ import (
 	"vertebra/cluster/shard"
 	"vertebra/cluster/versions"
 	"vertebra/consensus/transport"
-	"vertebra/index"
+	"vertebra/index/engine"
 	"vertebra/storage"
 	"vertebra/storage/record"
 )
@@ -55,7 +55,7 @@ func startShard(t *testing.T) (*Router, *shard.Shard) {
 	var err error
 	h.Store, err = storage.Open("alone", storage.Options{FS: storage.NewMemFS(), CacheBytes: 8 << 20})
 	check(t, err)
-	h.Index, err = index.Open(index.Options{Dir: t.TempDir()})
+	h.Index, err = engine.Open(engine.Options{Dir: t.TempDir()})
 	check(t, err)
 	table := shard.NewTable(h)
 	table.InitRoutes(1)

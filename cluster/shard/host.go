@@ -24,6 +24,7 @@ import (
 	"vertebra/consensus"
 	"vertebra/consensus/transport"
 	"vertebra/index"
+	"vertebra/index/engine"
 	"vertebra/storage"
 	"vertebra/storage/record"
 )
@@ -72,7 +73,7 @@ type Host struct {
 
 	// Store and Index are set when the data directory is opened.
 	Store *storage.Store
-	Index *index.Engine
+	Index *engine.Engine
 
 	// Server is set as the node enters its cluster, and the other fields by SetCluster.
 	Server string // the node's raft server id
@@ -121,7 +122,7 @@ func NewHost(ctx context.Context, c HostConfig) *Host {
 	h.Workers.Indexer = indexer.New(indexer.Config{
 		Profiles: c.Profiles, Recalled: c.RecallIndex, Scheduler: c.Scheduler, Clock: c.Clock, Log: h.Log,
 		Store:  func() *storage.Store { return h.Store },
-		Engine: func() *index.Engine { return h.Index },
+		Engine: func() *engine.Engine { return h.Index },
 	})
 	h.rounds = roundBatcher{host: h, peers: map[string]*rounds{}}
 	h.refresher = refresher{host: h}

@@ -11,7 +11,7 @@ import (
 	"vertebra/cluster/placement"
 	"vertebra/cluster/versions"
 	"vertebra/consensus/transport"
-	"vertebra/index"
+	"vertebra/index/engine"
 	"vertebra/storage"
 	"vertebra/storage/record"
 )
@@ -62,7 +62,7 @@ func openTestReplica(t *testing.T, h *Host) *Replica {
 	var err error
 	h.Store, err = storage.Open("alone", storage.Options{FS: storage.NewMemFS(), CacheBytes: 8 << 20})
 	check(t, err)
-	h.Index, err = index.Open(index.Options{Dir: t.TempDir()})
+	h.Index, err = engine.Open(engine.Options{Dir: t.TempDir()})
 	check(t, err)
 	s := &Shard{ID: 1, Slots: SlotsOf(1, 1), Host: h, Queue: NewSubjectQueue(8, 8)}
 	r, err := s.OpenReplica(func(*Replica) Jobs { return &standaloneEnv{} }, nil)

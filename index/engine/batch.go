@@ -1,4 +1,4 @@
-package index
+package engine
 
 import (
 	"encoding/binary"
@@ -11,6 +11,8 @@ import (
 	"github.com/blevesearch/bleve/v2/index/scorch"
 	bleve "github.com/blevesearch/bleve_index_api"
 	"golang.org/x/sync/errgroup"
+
+	"vertebra/index"
 )
 
 // run indexes batches until the engine is closed.
@@ -20,7 +22,7 @@ func (e *Engine) run() {
 		work := startWork(e.options.Spend)
 		err := guarded(func() error { return e.indexBatch(work) })
 		work.report()
-		if errors.Is(err, ErrDamaged) {
+		if errors.Is(err, index.ErrDamaged) {
 			e.fail(err)
 			return
 		}
@@ -90,7 +92,7 @@ func (e *Engine) indexBatch(work *workTimer) error {
 		others.Go(func() error {
 			work := startWork(e.options.Spend)
 			defer work.report()
-			return guarded(func() error { return e.index.Batch(e.convert(b, ids, work)) })
+			return guarded(func() error { return e.bleve.Batch(e.convert(b, ids, work)) })
 		})
 	}
 	if err := others.Wait(); err != nil {
@@ -123,7 +125,7 @@ func (e *Engine) indexBatch(work *workTimer) error {
 			close(waiting)
 		}
 	})
-	if err := e.index.Batch(out); err != nil {
+	if err := e.bleve.Batch(out); err != nil {
 		positions, flushed = nil, nil // the next batch has them again
 		return err
 	}
@@ -218,7 +220,7 @@ func (e *Engine) gather() (b batch, err error) {
 // documentsOf returns the bleve IDs of up to limit live documents in the given slots. It continues after the IDs in
 // e.wiped, because passing the deleted documents again in each batch would make a wipe quadratic.
 func (e *Engine) documentsOf(of slots, limit int) (ids []string, err error) {
-	reader, err := e.index.Reader()
+	reader, err := e.bleve.Reader()
 	if err != nil {
 		return nil, err
 	}

@@ -1,4 +1,4 @@
-package index
+package engine
 
 import (
 	"flag"
@@ -9,6 +9,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"vertebra/index"
 )
 
 // people is how many documents the search benchmarks look through.
@@ -52,16 +54,16 @@ func (c *patientGenerator) date() string {
 }
 
 // person returns a document with only the fields that a fuzzy trace needs.
-func (c *patientGenerator) person() Document {
+func (c *patientGenerator) person() index.Document {
 	name := c.families[c.zipf.Uint64()]
-	d := Document(nil).With(family, name).With(birth, c.date())
+	d := index.Document(nil).With(family, name).With(birth, c.date())
 	for range 1 + c.random.IntN(2) {
 		d = d.With(given, c.givens[c.zipf.Uint64()])
 	}
 	if c.random.IntN(5) == 0 {
 		d = d.With(past, c.families[c.zipf.Uint64()])
 	}
-	for _, code := range PhoneticCodes(name) {
+	for _, code := range index.PhoneticCodes(name) {
 		d = d.With(sound, code)
 	}
 	return d.With(postcode, fmt.Sprintf("%s%d%d%s", c.word(2, 2), 1+c.random.IntN(30), c.random.IntN(10), c.word(2, 2)))
@@ -88,7 +90,7 @@ func cpuSeconds() float64 {
 }
 
 func openBench(b *testing.B) *Engine {
-	e, err := Open(Options{Dir: b.TempDir(), Profiles: []*Profile{person()}})
+	e, err := Open(Options{Dir: b.TempDir(), Profiles: []*index.Profile{person()}})
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -128,31 +130,31 @@ func BenchmarkCandidates(b *testing.B) {
 	name := func() string { return c.families[c.zipf.Uint64()] }
 	for _, bench := range []struct {
 		name string
-		all  func() []Criterion
+		all  func() []index.Criterion
 	}{
-		{"exact name and birth date", func() []Criterion {
-			return []Criterion{is(family, name()), is(birth, date())}
+		{"exact name and birth date", func() []index.Criterion {
+			return []index.Criterion{is(family, name()), is(birth, date())}
 		}},
-		{"sound and birth date", func() []Criterion {
-			return []Criterion{is(sound, PhoneticCodes(name())...), is(birth, date())}
+		{"sound and birth date", func() []index.Criterion {
+			return []index.Criterion{is(sound, index.PhoneticCodes(name())...), is(birth, date())}
 		}},
-		{"wildcard and year", func() []Criterion {
+		{"wildcard and year", func() []index.Criterion {
 			year := date()[:4]
-			return []Criterion{{Fields: []Field{family}, Op: Wildcard, Values: []string{"sm*t*"}}, {Fields: []Field{birth}, Op: Range, Values: []string{year + "0101", year + "1231"}}}
+			return []index.Criterion{{Fields: []index.Field{family}, Op: index.Wildcard, Values: []string{"sm*t*"}}, {Fields: []index.Field{birth}, Op: index.Range, Values: []string{year + "0101", year + "1231"}}}
 		}},
-		{"prefix and date range", func() []Criterion {
-			return []Criterion{{Fields: []Field{family}, Op: Prefix, Values: []string{name()[:3]}}, {Fields: []Field{birth}, Op: Range, Values: []string{"19700310", "19720420"}}}
+		{"prefix and date range", func() []index.Criterion {
+			return []index.Criterion{{Fields: []index.Field{family}, Op: index.Prefix, Values: []string{name()[:3]}}, {Fields: []index.Field{birth}, Op: index.Range, Values: []string{"19700310", "19720420"}}}
 		}},
-		{"sounds of both names, either order", func() []Criterion {
-			codes := PhoneticCodes(name())
-			return []Criterion{{Fields: []Field{sound, family}, Op: Equal, Values: codes}, is(given, c.givens[c.zipf.Uint64()]), is(birth, date())}
+		{"sounds of both names, either order", func() []index.Criterion {
+			codes := index.PhoneticCodes(name())
+			return []index.Criterion{{Fields: []index.Field{sound, family}, Op: index.Equal, Values: codes}, is(given, c.givens[c.zipf.Uint64()]), is(birth, date())}
 		}},
 	} {
 		b.Run(bench.name, func(b *testing.B) {
 			b.ReportAllocs()
 			found := 0
 			for b.Loop() {
-				q := &Query{Profile: e.profiles[1], Any: [][]Criterion{bench.all()}}
+				q := &index.Query{Profile: e.profiles[1], Any: [][]index.Criterion{bench.all()}}
 				err := candidates(b.Context(), e, q, []uint16{1, 2, 3, 4}, func(uint16, string) bool { found++; return true })
 				if err != nil {
 					b.Fatal(err)

@@ -1,10 +1,12 @@
-package index
+package engine
 
 import (
 	"encoding/binary"
 	"strings"
 
 	bleve "github.com/blevesearch/bleve_index_api"
+
+	"vertebra/index"
 )
 
 // Each bleve document has two fields: the mandatory ID, and one that holds all terms.
@@ -43,10 +45,10 @@ func newConverter() *converter {
 }
 
 // document returns bleve's form of a document.
-func (c *converter) document(id string, p *Profile, d Document) *bleveDocument {
+func (c *converter) document(id string, p *index.Profile, d index.Document) *bleveDocument {
 	c.encoded = c.encoded[:0]
 	for f, value := range d.All() {
-		p.termsOfValue(f, value, c.encode)
+		p.TermsOfValue(f, value, c.encode)
 	}
 	if c.chunk.Cap()-c.chunk.Len() < len(c.encoded) {
 		c.chunk.Reset()
@@ -57,9 +59,9 @@ func (c *converter) document(id string, p *Profile, d Document) *bleveDocument {
 	return &bleveDocument{id: id, terms: c.chunk.String()[start:], converter: c}
 }
 
-func (c *converter) encode(profile uint8, f Field, kind byte, value string) {
+func (c *converter) encode(profile uint8, f index.Field, kind byte, value string) {
 	start := len(c.encoded) + 2
-	c.encoded = appendTerm(append(c.encoded, 0, 0), profile, f, kind, value)
+	c.encoded = index.AppendTerm(append(c.encoded, 0, 0), profile, f, kind, value)
 	binary.BigEndian.PutUint16(c.encoded[start-2:], uint16(len(c.encoded)-start))
 }
 

@@ -1,4 +1,4 @@
-package index
+package engine
 
 import (
 	"fmt"
@@ -6,6 +6,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"vertebra/index"
 )
 
 // history is a log whose state can be computed at any index: entry n sets one document to a value derived from n.
@@ -70,7 +72,7 @@ func search(t *testing.T, e *Engine, h history, name int, visible func() uint64)
 	defer r.Close()
 	v := visible()
 	have := map[string]bool{}
-	q := &Query{Profile: e.profiles[1], Any: [][]Criterion{{is(family, fmt.Sprint("name", name))}}}
+	q := &index.Query{Profile: e.profiles[1], Any: [][]index.Criterion{{is(family, fmt.Sprint("name", name))}}}
 	if err := r.Candidates(t.Context(), q, func(c Candidate) bool { have[c.ID] = true; return true }); err != nil {
 		t.Error(err)
 	}

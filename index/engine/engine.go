@@ -1,4 +1,4 @@
-package index
+package engine
 
 import (
 	"bytes"
@@ -18,19 +18,8 @@ import (
 	"github.com/blevesearch/bleve/v2/index/scorch"
 	bleve "github.com/blevesearch/bleve_index_api"
 	"github.com/cespare/xxhash/v2"
-)
 
-// The errors of an Engine.
-var (
-	// ErrClosed indicates that the engine is closed.
-	ErrClosed = errors.New("index: closed")
-	// ErrFailed indicates that background indexing has stopped. Updates and searches fail until the engine is reopened.
-	// No data is lost, because the caller replays from the persisted positions.
-	ErrFailed = errors.New("index: failed")
-	// ErrUnknownProfile indicates that an update's profile is not in Options.Profiles.
-	ErrUnknownProfile = errors.New("index: unknown profile")
-	// ErrOutdated indicates that the index was built in a different format. Remove its directory and rebuild it.
-	ErrOutdated = errors.New("index: the folder has an earlier format")
+	"vertebra/index"
 )
 
 // Options configures an [Engine]. Zero values select the defaults.
@@ -39,7 +28,7 @@ type Options struct {
 	// positions restart at 0 and the caller reindexes everything.
 	Dir string
 	// Profiles lists every kind of document that will be appended.
-	Profiles []*Profile
+	Profiles []*index.Profile
 	// BatchDocuments is the number of queued updates that triggers a batch. The default is 10,000.
 	BatchDocuments int
 	// Builders is the number of segments that a rebuild may build at once. The default is 1.
@@ -103,13 +92,13 @@ func (o Options) withDefaults() Options {
 }
 
 // Engine is a node's search index: a bleve index plus a queue of pending updates. Documents are keyed by slot rather
-// than by shard, so splits and merges do not affect them. It is safe for concurrent use. DESIGN.md describes the
-// consistency of searches.
+// than by shard, so splits and merges do not affect them. It is safe for concurrent use. index/DESIGN.md describes
+// the consistency of searches.
 type Engine struct {
 	options  Options
 	log      *slog.Logger
-	profiles map[uint8]*Profile
-	index    bleve.Index
+	profiles map[uint8]*index.Profile
+	bleve    bleve.Index
 	analysis *bleve.AnalysisQueue
 	counts   counts
 	name     string
@@ -136,7 +125,7 @@ type Engine struct {
 func Open(options Options) (*Engine, error) {
 	e := &Engine{
 		options:   options.withDefaults(),
-		profiles:  map[uint8]*Profile{},
+		profiles:  map[uint8]*index.Profile{},
 		positions: map[uint16]uint64{},
 		kick:      make(chan struct{}, 1),
 		stop:      make(chan struct{}),
@@ -190,12 +179,12 @@ func (e *Engine) openBleve() error {
 	}
 	scorch.RegistryAsyncErrorCallbacks[name] = func(err error, _ string) { e.fail(err) }
 	scorch.RegistryEventCallbacks[name] = guardLoop
-	index, err := scorch.NewScorch(scorch.Name, config, e.analysis)
+	opened, err := scorch.NewScorch(scorch.Name, config, e.analysis)
 	delete(scorch.RegistryAsyncErrorCallbacks, name)
 	delete(scorch.RegistryEventCallbacks, name)
 	registration.Unlock()
 	if err == nil {
-		e.index = index
+		e.bleve = opened
 		err = guarded(e.openVerified)
 	}
 	if err != nil {
@@ -214,10 +203,10 @@ func (e *Engine) openVerified() (err error) {
 	}
 	defer func() {
 		if err != nil {
-			err = errors.Join(err, e.index.Close())
+			err = errors.Join(err, e.bleve.Close())
 		}
 	}()
-	reader, err := e.index.Reader()
+	reader, err := e.bleve.Reader()
 	if err != nil {
 		return err
 	}
@@ -231,18 +220,18 @@ func (e *Engine) openVerified() (err error) {
 			e.name = string(value)
 		case key == formatsKey, len(key) != 3: // checked below, or bleve's own
 		case key[0] != positionPrefix:
-			return ErrOutdated
+			return index.ErrOutdated
 		case len(value) == 8:
 			e.positions[uint16(key[1])<<8|uint16(key[2])] = binary.BigEndian.Uint64(value)
 		}
 	}
 	if e.name == "" && hasSegments(e.options.Dir) {
 		// Bleve only logs that it cannot load its snapshot. It would start again from nothing, and reuse those names.
-		return fmt.Errorf("%w: %s", ErrDamaged, filepath.Join(e.options.Dir, rootFile))
+		return fmt.Errorf("%w: %s", index.ErrDamaged, filepath.Join(e.options.Dir, rootFile))
 	}
 	formats := encodeFormats(e.profiles)
 	if e.name != "" && !bytes.Equal(internal[formatsKey], formats) {
-		return ErrOutdated
+		return index.ErrOutdated
 	}
 	var pace func(context.Context, int) error
 	if e.options.Pace != nil {
@@ -262,9 +251,9 @@ func (e *Engine) start(formats []byte) error {
 		e.options.rootGuard = &rootGuard{advanced: make(chan struct{})}
 		defer close(e.options.rootGuard.advanced)
 	} else {
-		return e.index.Open()
+		return e.bleve.Open()
 	}
-	if err := e.index.Open(); err != nil {
+	if err := e.bleve.Open(); err != nil {
 		return err
 	}
 	first := bleve.NewBatch()
@@ -272,7 +261,7 @@ func (e *Engine) start(formats []byte) error {
 	if formats != nil {
 		first.SetInternal([]byte(formatsKey), formats)
 	}
-	return e.index.Batch(first)
+	return e.bleve.Batch(first)
 }
 
 // hasSegments reports whether a directory has any segment files. When it opens, bleve removes those that belong to no
@@ -302,7 +291,7 @@ func (e *Engine) fail(err error) {
 	}
 	e.counts.failures.Add(1)
 	e.log.Error("search index background work failed", "error", err)
-	if errors.Is(err, scorch.ErrAsyncPanic) || errors.Is(err, ErrDamaged) {
+	if errors.Is(err, scorch.ErrAsyncPanic) || errors.Is(err, index.ErrDamaged) {
 		e.failure.CompareAndSwap(nil, &err)
 		e.broken(err)
 		return
@@ -316,10 +305,10 @@ func (e *Engine) fail(err error) {
 // usable returns an error if the engine has failed or is closed. The caller must hold e.mu.
 func (e *Engine) usable() error {
 	if err := e.failure.Load(); err != nil {
-		return fmt.Errorf("%w: %w", ErrFailed, *err)
+		return fmt.Errorf("%w: %w", index.ErrFailed, *err)
 	}
 	if e.closed {
-		return ErrClosed
+		return index.ErrClosed
 	}
 	return nil
 }
@@ -351,7 +340,7 @@ func (e *Engine) Close() error {
 	case <-e.stopped:
 	case <-late:
 	}
-	err := e.index.Close()
+	err := e.bleve.Close()
 	e.analysis.Close()
 	e.unregisterFolder()
 	if err != nil {
@@ -369,4 +358,4 @@ func (e *Engine) Close() error {
 	return nil
 }
 
-func (e *Engine) scorch() *scorch.Scorch { return e.index.(*scorch.Scorch) }
+func (e *Engine) scorch() *scorch.Scorch { return e.bleve.(*scorch.Scorch) }

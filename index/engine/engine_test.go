@@ -1,4 +1,4 @@
-package index
+package engine
 
 import (
 	"context"
@@ -10,11 +10,13 @@ import (
 	"time"
 
 	bleve "github.com/blevesearch/bleve_index_api"
+
+	"vertebra/index"
 )
 
 // The fields of the test documents, which describe a simplified patient.
 const (
-	family Field = iota + 1
+	family index.Field = iota + 1
 	given
 	past
 	sound
@@ -24,28 +26,28 @@ const (
 )
 
 // person is a profile with every kind of term.
-func person() *Profile {
-	return &Profile{
+func person() *index.Profile {
+	return &index.Profile{
 		Number: 1, Name: "person",
-		Composites: []Composite{
-			{Number: 1, Parts: []Part{{Field: family}, {Field: birth}}},
-			{Number: 2, Parts: []Part{{Field: past}, {Field: birth}}},
-			{Number: 3, Parts: []Part{{Field: family, PrefixLen: 2}, {Field: birth}}},
-			{Number: 4, Parts: []Part{{Field: sound}, {Field: birth}}},
-			{Number: 5, Parts: []Part{{Field: postcode}}},
-			{Number: 6, Parts: []Part{{Field: given}, {Field: past}, {Field: birth}}},
-			{Number: 7, Parts: []Part{{Field: birth}}, Since: 2},
+		Composites: []index.Composite{
+			{Number: 1, Parts: []index.Part{{Field: family}, {Field: birth}}},
+			{Number: 2, Parts: []index.Part{{Field: past}, {Field: birth}}},
+			{Number: 3, Parts: []index.Part{{Field: family, PrefixLen: 2}, {Field: birth}}},
+			{Number: 4, Parts: []index.Part{{Field: sound}, {Field: birth}}},
+			{Number: 5, Parts: []index.Part{{Field: postcode}}},
+			{Number: 6, Parts: []index.Part{{Field: given}, {Field: past}, {Field: birth}}},
+			{Number: 7, Parts: []index.Part{{Field: birth}}, Since: 2},
 		},
-		Terms: []TermSpec{
-			{Field: family, Kind: TermExact}, {Field: family, Kind: TermPrefix}, {Field: given, Kind: TermExact}, {Field: given, Kind: TermPrefix},
-			{Field: past, Kind: TermExact, PrefixLen: 2}, {Field: sound, Kind: TermExact}, {Field: birth, Kind: TermDate}, {Field: postcode, Kind: TermPrefix},
-			{Field: notes, Kind: TermWords}, {Field: given, Kind: TermWords}, {Field: past, Kind: TermWords, As: given},
+		Terms: []index.TermSpec{
+			{Field: family, Kind: index.TermExact}, {Field: family, Kind: index.TermPrefix}, {Field: given, Kind: index.TermExact}, {Field: given, Kind: index.TermPrefix},
+			{Field: past, Kind: index.TermExact, PrefixLen: 2}, {Field: sound, Kind: index.TermExact}, {Field: birth, Kind: index.TermDate}, {Field: postcode, Kind: index.TermPrefix},
+			{Field: notes, Kind: index.TermWords}, {Field: given, Kind: index.TermWords}, {Field: past, Kind: index.TermWords, As: given},
 		},
 	}
 }
 
-func is(f Field, values ...string) Criterion {
-	return Criterion{Fields: []Field{f}, Op: Equal, Values: values}
+func is(f index.Field, values ...string) index.Criterion {
+	return index.Criterion{Fields: []index.Field{f}, Op: index.Equal, Values: values}
 }
 
 // open opens an engine in options.Dir or a temporary directory, and closes it when the test ends.
@@ -55,7 +57,7 @@ func open(t testing.TB, options Options) *Engine {
 		options.Dir = t.TempDir()
 	}
 	if options.Profiles == nil {
-		options.Profiles = []*Profile{person()}
+		options.Profiles = []*index.Profile{person()}
 	}
 	e, err := Open(options)
 	if err != nil {
@@ -75,7 +77,7 @@ type entry struct {
 	Index    uint64
 	ID       string
 	Profile  uint8
-	Document Document
+	Document index.Document
 	Wipe     bool
 }
 
@@ -102,7 +104,7 @@ func feed(t failing, e *Engine, entries ...entry) {
 }
 
 // candidates runs a complete search over the given slots.
-func candidates(ctx context.Context, e *Engine, q *Query, slots []uint16, yield func(slot uint16, id string) bool) error {
+func candidates(ctx context.Context, e *Engine, q *index.Query, slots []uint16, yield func(slot uint16, id string) bool) error {
 	r, err := e.Begin()
 	if err != nil {
 		return err
@@ -121,10 +123,10 @@ func flush(t testing.TB, e *Engine) {
 }
 
 // found lists the candidates as shard/id, sorted.
-func found(t testing.TB, e *Engine, shards []uint16, all ...Criterion) []string {
+func found(t testing.TB, e *Engine, shards []uint16, all ...index.Criterion) []string {
 	t.Helper()
 	ids := []string{}
-	q := &Query{Profile: e.profiles[1], Any: [][]Criterion{all}}
+	q := &index.Query{Profile: e.profiles[1], Any: [][]index.Criterion{all}}
 	err := candidates(t.Context(), e, q, shards, func(shard uint16, id string) bool {
 		ids = append(ids, fmt.Sprintf("%d/%s", shard, id))
 		return true
@@ -143,8 +145,8 @@ func wantFound(t testing.TB, got []string, want ...string) {
 	}
 }
 
-func named(name, date string) Document {
-	return Document(nil).With(family, name).With(birth, date)
+func named(name, date string) index.Document {
+	return index.Document(nil).With(family, name).With(birth, date)
 }
 
 func TestFoundFromTheQueueAndFromBleve(t *testing.T) {
@@ -181,7 +183,7 @@ func TestCertainCandidates(t *testing.T) {
 		}
 		defer r.Close()
 		got := map[string]bool{}
-		err = r.Candidates(t.Context(), &Query{Profile: person(), Any: [][]Criterion{{is(family, "smith")}}, Certain: true}, func(c Candidate) bool {
+		err = r.Candidates(t.Context(), &index.Query{Profile: person(), Any: [][]index.Criterion{{is(family, "smith")}}, Certain: true}, func(c Candidate) bool {
 			got[c.ID] = c.Certain
 			return true
 		})
@@ -219,14 +221,32 @@ func TestNameAndFormat(t *testing.T) {
 	}
 	earlier := bleve.NewBatch()
 	earlier.SetInternal([]byte{'p', 0, 1}, make([]byte, 8))
-	if err := again.index.Batch(earlier); err != nil {
+	if err := again.bleve.Batch(earlier); err != nil {
 		t.Fatal(err)
 	}
 	flush(t, again)
 	if err := again.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Open(options); !errors.Is(err, ErrOutdated) {
+	if _, err := Open(options); !errors.Is(err, index.ErrOutdated) {
 		t.Errorf("an earlier format: %v", err)
+	}
+}
+
+// The engine indexes the first update of the batch, and searches match the second update while it is queued.
+func TestSameTermsBehindAQueuedUpdate(t *testing.T) {
+	const unindexed = notes + 1
+	e, smith := open(t, Options{BatchInterval: time.Hour}), named("smith", "19700314")
+	feed(t, e, entry{Shard: 1, Index: 7, ID: "a", Profile: 1, Document: smith})
+	later := Update{Slot: 1, ID: "a", Profile: 1, Document: smith.With(unindexed, "x"), SameTerms: true}
+	if err := e.Append([]Update{later}, Position{1, 8}); err != nil {
+		t.Fatal(err)
+	}
+	for range 2 {
+		wantFound(t, found(t, e, []uint16{1}, is(family, "smith"), is(unindexed, "x")), "1/a")
+		flush(t, e)
+	}
+	if got := e.Indexed(1); got != 8 {
+		t.Errorf("indexed through %d, want 8", got)
 	}
 }

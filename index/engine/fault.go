@@ -1,4 +1,4 @@
-package index
+package engine
 
 import (
 	"errors"
@@ -7,6 +7,8 @@ import (
 	"runtime/debug"
 
 	"github.com/blevesearch/bleve/v2/index/scorch"
+
+	"vertebra/index"
 )
 
 // Bleve memory-maps its files. Reading a page that the disk cannot supply raises SIGBUS, which kills a Go process
@@ -25,7 +27,7 @@ func guarded(read func() error) (err error) {
 			runtime.Error
 			Addr() uintptr
 		}); ok {
-			err = fmt.Errorf("%w: cannot read a mapped page: %v", ErrDamaged, fault)
+			err = fmt.Errorf("%w: cannot read a mapped page: %v", index.ErrDamaged, fault)
 			return
 		}
 		if r != nil {
@@ -38,7 +40,7 @@ func guarded(read func() error) (err error) {
 // guarded is like the function of the same name, but also reports corruption to OnBroken.
 func (e *Engine) guarded(read func() error) error {
 	err := guarded(read)
-	if errors.Is(err, ErrDamaged) {
+	if errors.Is(err, index.ErrDamaged) {
 		e.broken(err)
 	}
 	return err

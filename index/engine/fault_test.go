@@ -1,4 +1,4 @@
-package index
+package engine
 
 import (
 	"context"
@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"vertebra/index"
 )
 
 // unreadable truncates an engine's mapped files. Reading past the end of a mapped file raises the same signal as a bad
@@ -36,11 +38,11 @@ func manyNamed(shard uint16, from, to uint64) (updates []entry) {
 func TestPageThatCannotBeRead(t *testing.T) {
 	for name, read := range map[string]func(e *Engine) error{
 		"search": func(e *Engine) error {
-			return candidates(t.Context(), e, &Query{Profile: person(), Any: [][]Criterion{{is(family, "f5")}}}, []uint16{1},
+			return candidates(t.Context(), e, &index.Query{Profile: person(), Any: [][]index.Criterion{{is(family, "f5")}}}, []uint16{1},
 				func(uint16, string) bool { return true })
 		},
 		"check": func(e *Engine) error {
-			return e.Digests(t.Context(), func(uint16, uint8, string, TermDigest) bool { return true })
+			return e.Digests(t.Context(), func(uint16, uint8, string, index.TermDigest) bool { return true })
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -48,7 +50,7 @@ func TestPageThatCannotBeRead(t *testing.T) {
 			feed(t, e, manyNamed(1, 1, 3000)...)
 			flush(t, e)
 			unreadable(t, e.options.Dir)
-			if err := read(e); !errors.Is(err, ErrDamaged) {
+			if err := read(e); !errors.Is(err, index.ErrDamaged) {
 				t.Fatalf("an index that cannot be read: %v", err)
 			}
 		})
@@ -62,7 +64,7 @@ func TestUnreadablePageInBackgroundLoop(t *testing.T) {
 		"a merge":                        func(e *Engine) { go func() { _ = e.scorch().ForceMerge(context.Background(), nil) }() },
 	} {
 		t.Run(name, func(t *testing.T) {
-			e, err := Open(Options{Dir: t.TempDir(), Profiles: []*Profile{person()}, BatchInterval: time.Millisecond})
+			e, err := Open(Options{Dir: t.TempDir(), Profiles: []*index.Profile{person()}, BatchInterval: time.Millisecond})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -110,7 +112,7 @@ func TestOpenReadsBeforeItMaps(t *testing.T) {
 		for _, kind := range []string{"*.zap", rootFile} {
 			t.Run(kind+": "+name, func(t *testing.T) {
 				dir := t.TempDir()
-				e, err := Open(Options{Dir: dir, Profiles: []*Profile{person()}})
+				e, err := Open(Options{Dir: dir, Profiles: []*index.Profile{person()}})
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -124,7 +126,7 @@ func TestOpenReadsBeforeItMaps(t *testing.T) {
 					t.Fatalf("the files are %q, %v", files, err)
 				}
 				harm(t, files[0])
-				if e, err = Open(Options{Dir: dir, Profiles: []*Profile{person()}}); err == nil {
+				if e, err = Open(Options{Dir: dir, Profiles: []*index.Profile{person()}}); err == nil {
 					defer e.Close()
 					if e.Indexed(1) != 0 { // an empty index is acceptable, since it will be rebuilt
 						t.Fatalf("opened with %d entries", e.Indexed(1))

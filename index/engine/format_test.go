@@ -1,8 +1,10 @@
-package index
+package engine
 
 import (
 	"errors"
 	"testing"
+
+	"vertebra/index"
 )
 
 func TestIndexWithAnotherProfileFormatIsOutdated(t *testing.T) {
@@ -10,9 +12,9 @@ func TestIndexWithAnotherProfileFormatIsOutdated(t *testing.T) {
 	for _, c := range []struct {
 		built, opened uint8
 		want          error
-	}{{0, 0, nil}, {2, 2, nil}, {0, 2, ErrOutdated}, {2, 3, ErrOutdated}, {2, 0, ErrOutdated}} {
+	}{{0, 0, nil}, {2, 2, nil}, {0, 2, index.ErrOutdated}, {2, 3, index.ErrOutdated}, {2, 0, index.ErrOutdated}} {
 		dir := t.TempDir()
-		e, err := Open(Options{Dir: dir, Profiles: []*Profile{{Number: 1, Format: c.built}}})
+		e, err := Open(Options{Dir: dir, Profiles: []*index.Profile{{Number: 1, Format: c.built}}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -20,7 +22,7 @@ func TestIndexWithAnotherProfileFormatIsOutdated(t *testing.T) {
 		if err := e.Close(); err != nil {
 			t.Fatal(err)
 		}
-		if e, err = Open(Options{Dir: dir, Profiles: []*Profile{{Number: 1, Format: c.opened}}}); err == nil {
+		if e, err = Open(Options{Dir: dir, Profiles: []*index.Profile{{Number: 1, Format: c.opened}}}); err == nil {
 			err = e.Close()
 		}
 		if !errors.Is(err, c.want) {

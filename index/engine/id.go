@@ -1,9 +1,11 @@
-package index
+package engine
 
 import (
 	"encoding/binary"
 	"maps"
 	"slices"
+
+	"vertebra/index"
 )
 
 // A document's id in bleve is its slot, two bytes, its profile, one byte, and the caller's id. So the documents of a range of
@@ -32,7 +34,7 @@ const (
 )
 
 // encodeFormats returns the value of formatsKey: the number and the format of each profile that has a format.
-func encodeFormats(profiles map[uint8]*Profile) (value []byte) {
+func encodeFormats(profiles map[uint8]*index.Profile) (value []byte) {
 	for _, number := range slices.Sorted(maps.Keys(profiles)) {
 		if format := profiles[number].Format; format != 0 {
 			value = append(value, number, format)

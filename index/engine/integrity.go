@@ -1,4 +1,4 @@
-package index
+package engine
 
 import (
 	"context"
@@ -15,15 +15,8 @@ import (
 	"github.com/blevesearch/bleve/v2/index/scorch"
 	scorchsegment "github.com/blevesearch/scorch_segment_api/v2"
 	"github.com/cespare/xxhash/v2"
-)
 
-var (
-	// ErrNoKey indicates that a file is encrypted but no Sealer is configured.
-	ErrNoKey = errors.New("index: the file is encrypted, and there is no key")
-	// ErrDamaged indicates that a file is corrupt.
-	ErrDamaged = errors.New("index: the file is damaged")
-	// ErrNotSealed indicates that a Sealer is configured but a file is not encrypted.
-	ErrNotSealed = errors.New("index: the file is not encrypted")
+	"vertebra/index"
 )
 
 // A segment file's footer holds, counting back from the end: the checksum, version and chunk mode (4 bytes each), two
@@ -33,13 +26,13 @@ const (
 	maxIDBytes  = 1024
 )
 
-// Verify checks the checksum and encryption of every segment on disk. It returns [ErrDamaged], [ErrNoKey] or
-// [ErrNotSealed] with the path of the first bad file. If pace is not nil, it is called before each read.
+// Verify checks the checksum and encryption of every segment on disk. It returns [index.ErrDamaged], [index.ErrNoKey] or
+// [index.ErrNotSealed] with the path of the first bad file. If pace is not nil, it is called before each read.
 //
 // Bleve does not verify data as it reads, so corruption would silently hide documents. The values in root.bolt are
 // authenticated if there is a Sealer, and Open compares that file with the checksum written by Close.
 func (e *Engine) Verify(ctx context.Context, pace func(ctx context.Context, bytes int) error) error {
-	reader, err := e.index.Reader()
+	reader, err := e.bleve.Reader()
 	if err != nil {
 		return fmt.Errorf("index: verify: %w", err)
 	}
@@ -71,7 +64,7 @@ const (
 func verifyRootSum(dir string) error {
 	content, unread := os.ReadFile(filepath.Join(dir, rootFile))
 	if unread != nil && !errors.Is(unread, os.ErrNotExist) {
-		return fmt.Errorf("%w: %w", ErrDamaged, unread)
+		return fmt.Errorf("%w: %w", index.ErrDamaged, unread)
 	}
 	path := filepath.Join(dir, rootSum)
 	sum, err := os.ReadFile(path)
@@ -85,7 +78,7 @@ func verifyRootSum(dir string) error {
 		return os.Remove(path)
 	}
 	if unread != nil || fmt.Sprintf("%016x", xxhash.Sum64(content)) != string(sum) {
-		return fmt.Errorf("%w: %s", ErrDamaged, filepath.Join(dir, rootFile))
+		return fmt.Errorf("%w: %s", index.ErrDamaged, filepath.Join(dir, rootFile))
 	}
 	return os.Remove(path)
 }
@@ -122,13 +115,13 @@ func verifySegment(ctx context.Context, name string, s Sealer, pace func(context
 		}
 	}
 	if crc.Sum32() != sum {
-		return ErrDamaged
+		return index.ErrDamaged
 	}
 	switch {
 	case id == "" && s != nil:
-		return ErrNotSealed
+		return index.ErrNotSealed
 	case id != "" && s == nil:
-		return ErrNoKey
+		return index.ErrNoKey
 	case id != "":
 		_, err := s.OpenFile(id)
 		return err
@@ -139,7 +132,7 @@ func verifySegment(ctx context.Context, name string, s Sealer, pace func(context
 // readFooter returns the id and the checksum of a segment's file.
 func readFooter(f io.ReaderAt, size int64) (id string, sum uint32, err error) {
 	if size < footerBytes {
-		return "", 0, ErrDamaged
+		return "", 0, index.ErrDamaged
 	}
 	footer := make([]byte, footerBytes)
 	if _, err := f.ReadAt(footer, size-footerBytes); err != nil {
@@ -147,7 +140,7 @@ func readFooter(f io.ReaderAt, size int64) (id string, sum uint32, err error) {
 	}
 	length := int64(binary.BigEndian.Uint32(footer))
 	if length > maxIDBytes || length > size-footerBytes {
-		return "", 0, ErrDamaged
+		return "", 0, index.ErrDamaged
 	}
 	raw := make([]byte, length)
 	if _, err := f.ReadAt(raw, size-footerBytes-length); err != nil {

@@ -1,4 +1,4 @@
-package index
+package engine
 
 import (
 	"bytes"
@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/blevesearch/bleve/v2/index/scorch"
+
+	"vertebra/index"
 )
 
 // The engine pauses between batches on request, and a short queue waits longer than a long one.
@@ -35,10 +37,10 @@ func TestWhenBatchesAreMade(t *testing.T) {
 
 func TestInvalidInputIsRejected(t *testing.T) {
 	e := open(t, Options{})
-	if err := e.Append([]Update{{Profile: 9}}, Position{}); !errors.Is(err, ErrUnknownProfile) {
+	if err := e.Append([]Update{{Profile: 9}}, Position{}); !errors.Is(err, index.ErrUnknownProfile) {
 		t.Errorf("unknown profile: %v", err)
 	}
-	if _, err := Open(Options{Dir: t.TempDir(), Profiles: []*Profile{person(), person()}}); err == nil {
+	if _, err := Open(Options{Dir: t.TempDir(), Profiles: []*index.Profile{person(), person()}}); err == nil {
 		t.Error("two profiles with one number were taken")
 	}
 	e.fail(scorch.NewScorchError("merger", "disk full", scorch.ErrPersist))
@@ -46,10 +48,10 @@ func TestInvalidInputIsRejected(t *testing.T) {
 		t.Errorf("after an error that bleve tries again: %v", err)
 	}
 	e.fail(scorch.NewScorchError("merger", "panic", scorch.ErrAsyncPanic))
-	if err := e.Append(nil, Position{}); !errors.Is(err, ErrFailed) {
+	if err := e.Append(nil, Position{}); !errors.Is(err, index.ErrFailed) {
 		t.Errorf("append after a panic: %v", err)
 	}
-	if _, err := e.Begin(); !errors.Is(err, ErrFailed) {
+	if _, err := e.Begin(); !errors.Is(err, index.ErrFailed) {
 		t.Errorf("search after a panic: %v", err)
 	}
 }
@@ -92,10 +94,10 @@ func TestClosed(t *testing.T) {
 	if err := e.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if err := e.Append(nil, Position{}); !errors.Is(err, ErrClosed) {
+	if err := e.Append(nil, Position{}); !errors.Is(err, index.ErrClosed) {
 		t.Errorf("append: %v", err)
 	}
-	if err := e.Flush(t.Context()); !errors.Is(err, ErrClosed) {
+	if err := e.Flush(t.Context()); !errors.Is(err, index.ErrClosed) {
 		t.Errorf("flush: %v", err)
 	}
 }

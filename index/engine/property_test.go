@@ -1,4 +1,4 @@
-package index
+package engine
 
 import (
 	"bytes"
@@ -12,6 +12,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"vertebra/index"
 	"vertebra/lab/property"
 )
 
@@ -24,7 +25,7 @@ func dateValue() *rapid.Generator[string] {
 }
 func wordsValue() *rapid.Generator[string] { return rapid.StringMatching(`[ab]{1,2}( [ab]{1,2}){0,3}`) }
 
-func valueOf(f Field) *rapid.Generator[string] {
+func valueOf(f index.Field) *rapid.Generator[string] {
 	switch f {
 	case birth:
 		return dateValue()
@@ -34,9 +35,9 @@ func valueOf(f Field) *rapid.Generator[string] {
 	return nameValue()
 }
 
-func documentValue() *rapid.Generator[Document] {
-	return rapid.Custom(func(t *rapid.T) Document {
-		var d Document
+func documentValue() *rapid.Generator[index.Document] {
+	return rapid.Custom(func(t *rapid.T) index.Document {
+		var d index.Document
 		for f := family; f <= notes; f++ {
 			for range rapid.IntRange(0, 2).Draw(t, "values") {
 				d = d.With(f, valueOf(f).Draw(t, "value"))
@@ -47,29 +48,31 @@ func documentValue() *rapid.Generator[Document] {
 }
 
 // criterionValue draws a condition, most often on values that some document has.
-func criterionValue(documents map[string]Document) *rapid.Generator[Criterion] {
-	return rapid.Custom(func(t *rapid.T) Criterion {
+func criterionValue(documents map[string]index.Document) *rapid.Generator[index.Criterion] {
+	return rapid.Custom(func(t *rapid.T) index.Criterion {
 		if rapid.IntRange(0, 5).Draw(t, "alternatives") == 0 {
-			return Criterion{Or: rapid.SliceOfN(criterionValue(documents), 1, 3).Draw(t, "or")}
+			return index.Criterion{Or: rapid.SliceOfN(criterionValue(documents), 1, 3).Draw(t, "or")}
 		}
-		f := rapid.Custom(func(t *rapid.T) Field { return Field(rapid.IntRange(int(family), int(notes)).Draw(t, "field")) })
-		c := Criterion{Fields: rapid.SliceOfNDistinct(f, 1, 2, rapid.ID).Draw(t, "fields")}
+		f := rapid.Custom(func(t *rapid.T) index.Field {
+			return index.Field(rapid.IntRange(int(family), int(notes)).Draw(t, "field"))
+		})
+		c := index.Criterion{Fields: rapid.SliceOfNDistinct(f, 1, 2, rapid.ID).Draw(t, "fields")}
 		value := valueOf(c.Fields[0])
 		if known := knownValues(documents, c.Fields[0]); len(known) > 0 {
 			value = rapid.OneOf(rapid.SampledFrom(known), rapid.SampledFrom(known), value)
 		}
-		c.Op = Op(rapid.IntRange(int(Equal), int(WordPrefix)).Draw(t, "op"))
+		c.Op = index.Op(rapid.IntRange(int(index.Equal), int(index.WordPrefix)).Draw(t, "op"))
 		switch c.Op {
-		case Range:
+		case index.Range:
 			c.Values = []string{rapid.OneOf(value, rapid.Just("")).Draw(t, "low"), rapid.OneOf(value, rapid.Just("")).Draw(t, "high")}
-		case Wildcard:
+		case index.Wildcard:
 			c.Values = rapid.SliceOfN(patternOf(value), 1, 2).Draw(t, "patterns")
-		case Words:
+		case index.Words:
 			c.Values = []string{value.Draw(t, "words")}
-		case Near:
+		case index.Near:
 			c.Edits = rapid.IntRange(0, 2).Draw(t, "edits")
 			c.Values = rapid.SliceOfN(value, 0, 2).Draw(t, "values")
-		case Prefix:
+		case index.Prefix:
 			c.Values = rapid.SliceOfN(startOf(value), 0, 2).Draw(t, "starts")
 		default:
 			c.Values = rapid.SliceOfN(value, 0, 2).Draw(t, "values")
@@ -78,7 +81,7 @@ func criterionValue(documents map[string]Document) *rapid.Generator[Criterion] {
 	})
 }
 
-func knownValues(documents map[string]Document, f Field) (values []string) {
+func knownValues(documents map[string]index.Document, f index.Field) (values []string) {
 	for _, id := range slices.Sorted(maps.Keys(documents)) {
 		values = slices.AppendSeq(values, documents[id].Values(f))
 	}
@@ -109,10 +112,10 @@ func patternOf(value *rapid.Generator[string]) *rapid.Generator[string] {
 	})
 }
 
-func queryValue(p *Profile, documents map[string]Document) *rapid.Generator[*Query] {
-	return rapid.Custom(func(t *rapid.T) *Query {
+func queryValue(p *index.Profile, documents map[string]index.Document) *rapid.Generator[*index.Query] {
+	return rapid.Custom(func(t *rapid.T) *index.Query {
 		all := rapid.SliceOfN(criterionValue(documents), 1, 3)
-		return &Query{Profile: p, Any: rapid.SliceOfN(all, 1, 2).Draw(t, "any")}
+		return &index.Query{Profile: p, Any: rapid.SliceOfN(all, 1, 2).Draw(t, "any")}
 	})
 }
 
@@ -124,7 +127,7 @@ type postingKey struct {
 }
 
 // scanned returns the ids that the scans find in the postings of the documents.
-func scanned(postings []postingKey, scans []Scan) map[string]bool {
+func scanned(postings []postingKey, scans []index.Scan) map[string]bool {
 	ids := map[string]bool{}
 	for _, s := range scans {
 		for _, k := range postings {
@@ -137,8 +140,8 @@ func scanned(postings []postingKey, scans []Scan) map[string]bool {
 }
 
 // world draws documents and the updates that produce them.
-func world(t *rapid.T) (map[string]Document, []entry) {
-	documents := map[string]Document{}
+func world(t *rapid.T) (map[string]index.Document, []entry) {
+	documents := map[string]index.Document{}
 	var updates []entry
 	for i, d := range rapid.SliceOfN(documentValue(), 1, 30).Draw(t, "documents") {
 		id := fmt.Sprint(i)
@@ -176,15 +179,11 @@ func TestPlansAndTermsMissNothing(t *testing.T) {
 }
 
 // byTerms returns the documents that meet the requirements of some conjunction.
-func byTerms(q *Query, documents map[string]Document) map[string]bool {
-	var conjunctions [][]requirement
-	for _, all := range q.Any {
-		conjunctions = append(conjunctions, q.Profile.requirements(all))
-	}
-	addAutomata(conjunctions)
+func byTerms(q *index.Query, documents map[string]index.Document) map[string]bool {
+	conjunctions := requirementsOf(q)
 	ids := map[string]bool{}
 	for id, d := range documents {
-		terms := q.Profile.distinctTerms(d)
+		terms := q.Profile.DistinctTerms(d)
 		for _, needed := range conjunctions {
 			meets := !slices.ContainsFunc(needed, func(r requirement) bool {
 				return !r.metBy(terms)
@@ -228,7 +227,7 @@ func TestEngineMissesNothing(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer os.RemoveAll(dir)
-		e, err := Open(Options{Dir: dir, Profiles: []*Profile{profile}, BatchInterval: time.Hour})
+		e, err := Open(Options{Dir: dir, Profiles: []*index.Profile{profile}, BatchInterval: time.Hour})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -259,7 +258,7 @@ func TestEngineMissesNothing(t *testing.T) {
 	})
 }
 
-func matching(q *Query, documents map[string]Document) map[string]bool {
+func matching(q *index.Query, documents map[string]index.Document) map[string]bool {
 	ids := map[string]bool{}
 	for id, d := range documents {
 		if q.Matches(d) {
@@ -274,7 +273,7 @@ func matching(q *Query, documents map[string]Document) map[string]bool {
 
 // byPlan returns the documents found by the query's scans, or nil if the query needs the engine. Added composites are
 // used only if whole is set.
-func byPlan(q *Query, whole bool, postings []postingKey, planned *int) map[string]bool {
+func byPlan(q *index.Query, whole bool, postings []postingKey, planned *int) map[string]bool {
 	scans, open := q.Plan(whole)
 	if len(open) > 0 {
 		return nil
@@ -286,11 +285,16 @@ func byPlan(q *Query, whole bool, postings []postingKey, planned *int) map[strin
 	return scanned(postings, scans)
 }
 
-func agree(t *rapid.T, way string, want, found map[string]bool, documents map[string]Document, q *Query) {
+func agree(t *rapid.T, way string, want, found map[string]bool, documents map[string]index.Document, q *index.Query) {
 	t.Helper()
 	for id := range want {
 		if !found[id] {
 			t.Fatalf("%s misses document %s %q for %+v", way, id, slices.Collect(maps.Values(maps.Collect(documents[id].All()))), q.Any)
 		}
 	}
+}
+
+func firstCharacters(text string, n int) string {
+	characters := []rune(text)
+	return string(characters[:min(n, len(characters))])
 }

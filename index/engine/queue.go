@@ -1,10 +1,12 @@
-package index
+package engine
 
 import (
 	"context"
 	"fmt"
 	"sync/atomic"
 	"time"
+
+	"vertebra/index"
 )
 
 // Update is a change to one document.
@@ -15,11 +17,11 @@ type Update struct {
 	// Profile is the number of the document's profile.
 	Profile uint8
 	// Document is the new content, or empty for a deletion. The caller must not modify it afterwards.
-	Document Document
+	Document index.Document
 	// SkipsStates indicates that intermediate states of the document were omitted. While such an update is queued, the
 	// document is a candidate for every search.
 	SkipsStates bool
-	// SameTerms indicates that the document's previous state had the same terms (see [Profile.SameTerms]). Searches see
+	// SameTerms indicates that the document's previous state had the same terms (see [index.Profile.SameTerms]). Searches see
 	// the update while it is queued, but bleve does not need it.
 	SameTerms bool
 	// Rebuilds marks a document of a rebuild, which the caller restarts with a Wipe after a crash. Such documents are
@@ -55,7 +57,7 @@ type slots struct{ low, high uint16 }
 func (e *Engine) Append(updates []Update, reached Position) error {
 	for i := range updates {
 		if e.profiles[updates[i].Profile] == nil {
-			return fmt.Errorf("%w %d", ErrUnknownProfile, updates[i].Profile)
+			return fmt.Errorf("%w %d", index.ErrUnknownProfile, updates[i].Profile)
 		}
 	}
 	return e.enqueue(&step{updates: updates, reached: reached})
@@ -76,7 +78,7 @@ func (e *Engine) Flush(ctx context.Context) error {
 	case <-s.flushed:
 		return nil
 	case <-e.stop:
-		return ErrClosed
+		return index.ErrClosed
 	case <-ctx.Done():
 		return ctx.Err()
 	}

@@ -1,4 +1,4 @@
-package index
+package engine
 
 import (
 	"fmt"
@@ -51,7 +51,7 @@ func TestWipeContinuesWhereItStopped(t *testing.T) {
 		t.Fatal(err)
 	}
 	flush(t, e)
-	lister := &Engine{index: e.index}
+	lister := &Engine{bleve: e.bleve}
 	for _, want := range []int{20, 10, 0} {
 		if ids, err := lister.documentsOf(slots{2, 2}, 20); len(ids) != want || err != nil {
 			t.Fatalf("%d IDs, %v; want %d", len(ids), err, want)

@@ -1,4 +1,4 @@
-package index
+package engine
 
 import (
 	"context"
@@ -70,7 +70,7 @@ type segmentFile struct {
 
 // segmentFiles returns the current segments by the names of their files.
 func (e *Engine) segmentFiles() (map[string]segmentFile, error) {
-	reader, err := e.index.Reader()
+	reader, err := e.bleve.Reader()
 	if err != nil {
 		return nil, err
 	}
@@ -112,7 +112,7 @@ func (e *Engine) addPlaceholder(ctx context.Context) error {
 
 // applyNow gives bleve a batch that no search needs to see, and waits until it is on disk.
 func (e *Engine) applyNow(ctx context.Context, b *bleve.Batch) error {
-	if err := e.guarded(func() error { return e.index.Batch(b) }); err != nil {
+	if err := e.guarded(func() error { return e.bleve.Batch(b) }); err != nil {
 		return err
 	}
 	return e.Flush(ctx)

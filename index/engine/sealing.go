@@ -1,4 +1,4 @@
-package index
+package engine
 
 import (
 	"errors"
@@ -6,6 +6,8 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+
+	"vertebra/index"
 )
 
 // Sealer encrypts bleve's files piece by piece, with a separate key for each file. It must be safe for concurrent use.
@@ -95,7 +97,7 @@ func openFile(id string, path []byte) (open func([]byte) ([]byte, error), err er
 	}
 	s := optionsOf(path).Sealer
 	if s == nil {
-		return nil, ErrNoKey
+		return nil, index.ErrNoKey
 	}
 	return s.OpenFile(id)
 }

@@ -1,4 +1,4 @@
-package index
+package engine
 
 import (
 	"bytes"
@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"vertebra/index"
 )
 
 // taggingSealer prefixes each piece with the ID of its file, and so detects a piece that is opened with another key.
@@ -73,13 +75,13 @@ func TestEncryptedIndexSurvivesIdleRestarts(t *testing.T) {
 // Bleve would go on with an empty index, and write new segments over the files of the old one.
 func TestUnreadableSnapshotIsDamage(t *testing.T) {
 	options, _ := mergedIndex(t)
-	options.Profiles = []*Profile{person()}
+	options.Profiles = []*index.Profile{person()}
 	options.Sealer = taggingSealer{rejectAll: true}
 	e, err := Open(options)
 	if err == nil {
 		defer e.Close()
 	}
-	if !errors.Is(err, ErrDamaged) {
+	if !errors.Is(err, index.ErrDamaged) {
 		t.Fatalf("Open returned %v, want ErrDamaged", err)
 	}
 }

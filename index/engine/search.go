@@ -1,4 +1,4 @@
-package index
+package engine
 
 import (
 	"cmp"
@@ -8,6 +8,8 @@ import (
 	"github.com/RoaringBitmap/roaring/v2"
 	"github.com/blevesearch/bleve/v2/index/scorch"
 	segments "github.com/blevesearch/scorch_segment_api/v2"
+
+	"vertebra/index"
 )
 
 // checkEvery is the number of queued updates that a search scans between checks of its context.
@@ -31,7 +33,7 @@ func (e *Engine) Begin() (*Searcher, error) {
 		return nil, err
 	}
 	// The lock prevents done from advancing, so any update missing from the reader comes after done.
-	reader, err := e.index.Reader()
+	reader, err := e.bleve.Reader()
 	if err != nil {
 		return nil, err
 	}
@@ -54,8 +56,8 @@ type Candidate struct {
 
 // Candidates calls yield once for each document of q.Profile that may match q.Any, until yield returns false. It never
 // omits a match, but may include stale, deleted or approximate ones. It does not call q.Check. It returns the context's
-// error or a read error, which is [ErrDamaged] if a mapped page is unreadable.
-func (r *Searcher) Candidates(ctx context.Context, q *Query, yield func(Candidate) bool) error {
+// error or a read error, which is [index.ErrDamaged] if a mapped page is unreadable.
+func (r *Searcher) Candidates(ctx context.Context, q *index.Query, yield func(Candidate) bool) error {
 	r.engine.counts.searches.Add(1)
 	yielded := map[Candidate]bool{} // false if changed but not matching
 	certain, mayMatch, matcher, passed := q.Certain, q.Prefilter(), q.Matcher(), 0
@@ -79,11 +81,7 @@ func (r *Searcher) Candidates(ctx context.Context, q *Query, yield func(Candidat
 			}
 		}
 	}
-	conjunctions := make([][]requirement, len(q.Any))
-	for i, all := range q.Any {
-		conjunctions[i] = q.Profile.requirements(all)
-	}
-	addAutomata(conjunctions)
+	conjunctions := requirementsOf(q)
 	return r.engine.guarded(func() error {
 		for _, segment := range r.reader.Segments() {
 			if err := ctx.Err(); err != nil {

@@ -1,10 +1,12 @@
-package index
+package engine
 
 import (
 	"fmt"
 	"slices"
 	"testing"
 	"time"
+
+	"vertebra/index"
 )
 
 // A search yields a segment's documents by their numbers.
@@ -17,7 +19,7 @@ func TestASegmentHasItsDocumentsInOrder(t *testing.T) {
 	feed(t, e, entries...)
 	flush(t, e)
 	var ids []string
-	q := &Query{Profile: e.profiles[1], Any: [][]Criterion{{is(family, "smith")}}}
+	q := &index.Query{Profile: e.profiles[1], Any: [][]index.Criterion{{is(family, "smith")}}}
 	err := candidates(t.Context(), e, q, []uint16{1}, func(_ uint16, id string) bool {
 		ids = append(ids, id)
 		return true

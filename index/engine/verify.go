@@ -1,30 +1,20 @@
-package index
+package engine
 
 import (
 	"context"
 
 	"github.com/blevesearch/bleve/v2/index/scorch"
 	"github.com/cespare/xxhash/v2"
+
+	"vertebra/index"
 )
-
-// TermDigest is an order-independent fingerprint of a document's terms: the sum of their hashes.
-type TermDigest uint64
-
-// Digest returns the fingerprint that d has when it is indexed correctly.
-func (p *Profile) Digest(d Document) TermDigest {
-	var sum TermDigest
-	for term := range p.distinctTerms(d) {
-		sum += TermDigest(xxhash.Sum64String(term))
-	}
-	return sum
-}
 
 // Digests calls visit with the fingerprint of every live document in bleve, until visit returns false. It reads every
 // posting list and is meant for offline checks: a million documents take seconds, and 8 bytes of memory each. Call
 // Flush first to include queued updates.
-func (e *Engine) Digests(ctx context.Context, visit func(slot uint16, profile uint8, id string, digest TermDigest) bool) error {
+func (e *Engine) Digests(ctx context.Context, visit func(slot uint16, profile uint8, id string, digest index.TermDigest) bool) error {
 	return e.guarded(func() error {
-		reader, err := e.index.Reader()
+		reader, err := e.bleve.Reader()
 		if err != nil {
 			return err
 		}
@@ -53,8 +43,8 @@ func (e *Engine) Digests(ctx context.Context, visit func(slot uint16, profile ui
 
 // segmentDigests returns the fingerprint of each document of a segment, deleted
 // ones included, by its number there.
-func segmentDigests(ctx context.Context, segment *scorch.SegmentSnapshot) ([]TermDigest, error) {
-	digests := make([]TermDigest, segment.FullSize())
+func segmentDigests(ctx context.Context, segment *scorch.SegmentSnapshot) ([]index.TermDigest, error) {
+	digests := make([]index.TermDigest, segment.FullSize())
 	dictionary, err := segment.Segment().Dictionary(termField)
 	if err != nil {
 		return nil, err
@@ -71,7 +61,7 @@ func segmentDigests(ctx context.Context, segment *scorch.SegmentSnapshot) ([]Ter
 		if err != nil {
 			return nil, err
 		}
-		hash := TermDigest(xxhash.Sum64String(entry.Term))
+		hash := index.TermDigest(xxhash.Sum64String(entry.Term))
 		for numbers := bitmapOf(list).Iterator(); numbers.HasNext(); {
 			digests[numbers.Next()] += hash
 		}

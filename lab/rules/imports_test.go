@@ -161,8 +161,8 @@ var forbidden = []struct {
 		// bench/peers uses Pebble as its baseline, and labdisk implements Pebble's file system.
 		return within(i.to, "github.com/cockroachdb/pebble", "github.com/cockroachdb/pebble/v2") && !within(i.from, "storage", "lab/labdisk", "bench/peers")
 	}},
-	{"only index imports bleve", func(i imports) bool {
-		return within(i.to, "github.com/blevesearch") && !within(i.from, "index")
+	{"only index/engine imports bleve", func(i imports) bool {
+		return within(i.to, "github.com/blevesearch") && !within(i.from, "index/engine", "index/indextest")
 	}},
 	{"only consensus runs raft; cluster may use its types", func(i imports) bool {
 		return within(i.to, "github.com/hashicorp/raft") && !within(i.from, "consensus", "cluster")
@@ -288,6 +288,7 @@ func TestImportDiagram(t *testing.T) {
 		{"condlock and raft", importing("consensus/condlock/a.go", "vertebra/consensus"), "are leaves"},
 		{"pebble", importing("cluster/a.go", "github.com/cockroachdb/pebble/v2/vfs"), "only storage"},
 		{"bleve", importing("storage/a_test.go", "github.com/blevesearch/bleve/v2"), "only index"},
+		{"bleve in the query language", importing("index/a.go", "github.com/blevesearch/bleve/v2"), "only index/engine"},
 		{"raft", importing("storage/a.go", "github.com/hashicorp/raft"), "only consensus"},
 		{"gossip", importing("cmd/vertebra/a.go", "github.com/hashicorp/memberlist"), "only cluster"},
 		{"HTTP far down", importing("storage/a.go", "net/http"), "speaks HTTP"},

@@ -28,9 +28,9 @@ func stateRule(t *tree) (violations []string) {
 
 // acceptedState lists the exceptions and their reasons.
 var acceptedState = map[string]string{
-	"index.registration": "guards bleve's registry of callbacks, which is itself one map for the whole process",
-	"index.folders":      "bleve's hooks are process-wide, and look up a file's index here",
-	"index.recentSounds": "caches a pure function in a fixed space, so sharing it changes no result",
+	"engine.registration": "guards bleve's registry of callbacks, which is itself one map for the whole process",
+	"engine.folders":      "bleve's hooks are process-wide, and look up a file's index here",
+	"index.recentSounds":  "caches a pure function in a fixed space, so sharing it changes no result",
 
 	"clustertest.simulatedHosts": "attaches a simulated network to a testing.T, which has no room for one",
 }

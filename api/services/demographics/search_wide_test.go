@@ -14,6 +14,7 @@ import (
 	"vertebra/api/services/demographics"
 	"vertebra/bench/people"
 	"vertebra/index"
+	"vertebra/index/engine"
 )
 
 // crowd is the number of patients in TestADefaultDate. Raise it to measure the cost of a search.
@@ -23,23 +24,23 @@ var crowd = flag.Int("crowd", 1000, "people born on one day")
 // share a birth date.
 func TestADefaultDate(t *testing.T) {
 	documents := documentsOf(t, *crowd)
-	engine, err := index.Open(index.Options{Dir: t.TempDir(), Profiles: []*index.Profile{demographics.Profile()}})
+	terms, err := engine.Open(engine.Options{Dir: t.TempDir(), Profiles: []*index.Profile{demographics.Profile()}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer engine.Close()
+	defer terms.Close()
 	byID := map[string]index.Document{}
 	for i, d := range documents {
 		id := fmt.Sprint(i)
 		byID[id] = bornAtDefault(d)
-		if err := engine.Append([]index.Update{{ID: id, Profile: demographics.Profile().Number, Document: byID[id]}}, index.Position{}); err != nil {
+		if err := terms.Append([]engine.Update{{ID: id, Profile: demographics.Profile().Number, Document: byID[id]}}, engine.Position{}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := engine.Flush(t.Context()); err != nil {
+	if err := terms.Flush(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	reading, err := engine.Begin()
+	reading, err := terms.Begin()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -74,7 +75,7 @@ func TestADefaultDate(t *testing.T) {
 			if q.Narrow == nil { // An exact search by family name and day is not narrowed by the given name.
 				q.Narrow = q.Any
 			}
-			err = reading.Candidates(t.Context(), &index.Query{Profile: q.Profile, Any: q.Narrow}, func(c index.Candidate) bool {
+			err = reading.Candidates(t.Context(), &index.Query{Profile: q.Profile, Any: q.Narrow}, func(c engine.Candidate) bool {
 				candidates++
 				consider(got, byID[c.ID])
 				return true

@@ -11,6 +11,7 @@ import (
 
 	"vertebra/cluster/base"
 	"vertebra/index"
+	"vertebra/index/engine"
 	"vertebra/storage"
 	"vertebra/storage/record"
 )
@@ -29,7 +30,7 @@ type Source struct {
 	Views []*storage.View
 	Group *storage.ViewGroup
 	// Index is required if [Search.NeedsIndex]. It must hold every change up to the views, and none after them.
-	Index *index.Searcher
+	Index *engine.Searcher
 	// Derived is like RecallIndexing.Documents.
 	Derived map[record.Table]func(record.Record) index.Document
 	// Backfilled reports whether the named backfill is complete in Views[i]. Only a Query.SubjectCheck and
@@ -244,7 +245,7 @@ func (s *Search) considerAll() error {
 		return err
 	}
 	var failed error
-	err := s.source.Index.Candidates(s.ctx, s.open, func(c index.Candidate) bool {
+	err := s.source.Index.Candidates(s.ctx, s.open, func(c engine.Candidate) bool {
 		key, ok := DocumentKey(c.ID)
 		at := slices.IndexFunc(s.source.Views, func(v *storage.View) bool { return v.Bounds().Owns(record.Slot(c.Slot)) })
 		switch {

@@ -15,6 +15,7 @@ import (
 	"vertebra/cluster/shard/candidates"
 	"vertebra/consensus/pacing"
 	"vertebra/index"
+	"vertebra/index/engine"
 	"vertebra/storage"
 	"vertebra/storage/record"
 )
@@ -96,7 +97,7 @@ type Config struct {
 	Recalled candidates.RecallIndexing
 	// Store and Engine are opened after the Indexer is created, and before any replica is.
 	Store     func() *storage.Store
-	Engine    func() *index.Engine
+	Engine    func() *engine.Engine
 	Scheduler *background.Scheduler
 	Clock     Clock
 	Log       *slog.Logger
@@ -153,14 +154,14 @@ func (x *Indexer) Open(r *Replica, source Source) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	r.Source = source
-	engine, applied, b := x.config.Engine(), r.State.AppliedIndex(), r.State.Bounds()
+	target, applied, b := x.config.Engine(), r.State.AppliedIndex(), r.State.Bounds()
 	r.queuedAfter = applied
 	note, err := r.State.Local(droppedNote)
 	dropped, _ := binary.Uvarint(note)
-	switch has := engine.Indexed(uint16(r.ID)); {
+	switch has := target.Indexed(uint16(r.ID)); {
 	case err != nil:
 	case applied == 0:
-		err = errors.Join(engine.Wipe(uint16(b.Low), uint16(b.High), index.Position{Shard: uint16(r.ID)}), r.State.SetQueueBaseName(engine.Name(), b.Generation))
+		err = errors.Join(target.Wipe(uint16(b.Low), uint16(b.High), engine.Position{Shard: uint16(r.ID)}), r.State.SetQueueBaseName(target.Name(), b.Generation))
 	case has < dropped: // the index was rolled back
 		err = r.State.SetQueueBaseName("", b.Generation)
 	default:
@@ -368,9 +369,9 @@ func (x *Indexer) feedBatch(r *Replica, to uint64) (more bool, err error) {
 	if from >= to || r.paused || r.stepping || r.State.Bounds().MergeTarget != 0 { // a frozen shard's queue passes to the surviving shard
 		return false, nil
 	}
-	var updates []index.Update
+	var updates []engine.Update
 	var view *storage.View
-	reached, read := index.Position{Shard: uint16(r.ID), Index: from}, 0
+	reached, read := engine.Position{Shard: uint16(r.ID), Index: from}, 0
 	for queued, err := range r.State.Queue(from, to) {
 		if err != nil {
 			return false, err
@@ -383,14 +384,14 @@ func (x *Indexer) feedBatch(r *Replica, to uint64) (more bool, err error) {
 		b := r.State.Bounds()
 		if queued.Wipe {
 			updates = nil
-			if err := x.config.Engine().Wipe(uint16(b.Low), uint16(b.High), index.Position{Shard: reached.Shard, Index: queued.Index - 1}); err != nil {
+			if err := x.config.Engine().Wipe(uint16(b.Low), uint16(b.High), engine.Position{Shard: reached.Shard, Index: queued.Index - 1}); err != nil {
 				return false, err
 			}
 			continue
 		} else if profile == nil || !b.Owns(queued.Key.Slot()) {
 			continue
 		}
-		u := index.Update{Slot: uint16(queued.Key.Slot()), ID: candidates.DocumentID(queued.Key), Profile: profile.Number, Document: queued.Document}
+		u := engine.Update{Slot: uint16(queued.Key.Slot()), ID: candidates.DocumentID(queued.Key), Profile: profile.Number, Document: queued.Document}
 		u.SameTerms = queued.SameTerms
 		if made != nil && view == nil {
 			if view, err = r.State.View(r.Visible()); errors.Is(err, record.ErrCollected) {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"vertebra/cluster/background"
-	"vertebra/index"
+	"vertebra/index/engine"
 	"vertebra/storage"
 	"vertebra/storage/record"
 )
@@ -24,7 +24,7 @@ type lane struct {
 	view    *storage.View
 	stored  *cursor
 	cursor  cursor
-	updates []index.Update
+	updates []engine.Update
 	err     error
 }
 
@@ -73,7 +73,7 @@ func (x *Indexer) beginStep(r *Replica) (_ *walk, lanes []*lane, err error) {
 		return nil, nil, nil
 	}
 	if r.walk == nil || r.walk.generation != b.Generation {
-		position := index.Position{Shard: uint16(r.ID), Index: at}
+		position := engine.Position{Shard: uint16(r.ID), Index: at}
 		if err := x.config.Engine().Wipe(uint16(b.Low), uint16(b.High), position); err != nil {
 			return nil, nil, err
 		}
@@ -134,7 +134,7 @@ func (x *Indexer) endStep(r *Replica, w *walk, lanes []*lane) (ended *walk, more
 		for i := range l.updates {
 			l.updates[i].Rebuilds = true
 		}
-		position := index.Position{Shard: uint16(r.ID), Index: r.followed.Load()}
+		position := engine.Position{Shard: uint16(r.ID), Index: r.followed.Load()}
 		if err := x.config.Engine().Append(l.updates, position); err != nil {
 			r.walk = nil
 			return nil, false, err
@@ -195,5 +195,5 @@ func (x *Indexer) discard(state *storage.Shard) error {
 	if err != nil {
 		return err
 	}
-	return x.config.Engine().Wipe(uint16(b.Low), uint16(b.High), index.Position{Shard: uint16(state.ID())})
+	return x.config.Engine().Wipe(uint16(b.Low), uint16(b.High), engine.Position{Shard: uint16(state.ID())})
 }

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"vertebra/cluster/shard/candidates"
-	"vertebra/index"
+	"vertebra/index/engine"
 	"vertebra/storage"
 	"vertebra/storage/record"
 )
@@ -57,12 +57,12 @@ func (w *walk) slotsLeft() (left int) {
 }
 
 // Documents returns the documents that the index should contain for a slot.
-func (x *Indexer) Documents(view *storage.View, slot record.Slot) ([]index.Update, error) {
+func (x *Indexer) Documents(view *storage.View, slot record.Slot) ([]engine.Update, error) {
 	return x.advance(view, &cursor{slot: slot, end: slot + 1}, math.MaxInt)
 }
 
 // advance moves a cursor over up to limit records, and returns the documents of those that have one.
-func (x *Indexer) advance(view *storage.View, c *cursor, limit int) (updates []index.Update, err error) {
+func (x *Indexer) advance(view *storage.View, c *cursor, limit int) (updates []engine.Update, err error) {
 	for ; c.slot < c.end; c.slot, c.table = c.slot+1, 0 {
 		for ; c.table < len(x.tables); c.table, c.next = c.table+1, (record.Key{}) {
 			table := x.tables[c.table]
@@ -78,7 +78,7 @@ func (x *Indexer) advance(view *storage.View, c *cursor, limit int) (updates []i
 				limit--
 				if len(d.Content) > 0 {
 					id := candidates.DocumentID(d.Key)
-					updates = append(updates, index.Update{Slot: uint16(c.slot), ID: id, Profile: profile, Document: d.Content})
+					updates = append(updates, engine.Update{Slot: uint16(c.slot), ID: id, Profile: profile, Document: d.Content})
 				}
 			}
 		}
