@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"encoding/json"
 	"slices"
 	"strings"
@@ -59,7 +60,7 @@ func ParsePatient(data []byte) (Patient, error) {
 		return Patient{}, err
 	}
 	p := Patient{
-		NHSNumber: identifierOf(v, nhsNumberSystem),
+		NHSNumber: cmp.Or(identifierOf(v, nhsNumberSystem), v.Get("id").Str),
 		Version:   v.Get("meta.versionId").Str,
 		Name:      nameOf(currentWithUse(v.Get("name"), "usual")),
 		Gender:    v.Get("gender").Str,

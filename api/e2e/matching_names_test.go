@@ -100,6 +100,60 @@ func TestPlaceholdersTwinsAndResemblances(t *testing.T) {
 	})
 }
 
+func TestATemporaryIdentityIsNoEvidence(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		s := newIdentitySpine(t)
+		m := matching.Matcher{Store: s.env().Store, Index: demographics.Index{}}
+		matched := func(d details) string {
+			got, err := m.Match(t.Context(), matching.Details{Number: fhir.Number(d.number), Gender: d.gender, Birth: d.birth,
+				Names: []matching.Name{{Family: d.family, Given: d.given}}, Postcode: d.postcode})
+			if err != nil {
+				t.Fatal(err)
+			}
+			return string(got.Person.Number)
+		}
+		create := func(d details, query string) int {
+			body := withJSON(newcomer, "name.0.family", `"`+d.family+`"`, "name.0.given.0", `"`+d.given+`"`,
+				"gender", `"male"`, "birthDate", `"`+d.birth+`"`, "address.0.postalCode", `"`+d.postcode+`"`)
+			return s.ask("user:clinician", "POST", createPath+query, body).Code
+		}
+		for i, c := range []struct {
+			family, given, birth, postcode string
+			temporary                      bool
+		}{
+			{"Unknown", "Male", "1961-01-01", noFixedAbode, true},
+			{"Kilo", "Delta", "1962-01-01", noFixedAbode, true},
+			{"Doe", "John", "1963-06-15", noFixedAbode, true},
+			{"Lima", "Sierra", "1964-01-01", "LS7 2AA", false},
+			{"Ormerod", "Peter", "1965-01-01", noFixedAbode, false},
+		} {
+			merged := details{nth(70 + i), c.family, c.given, "male", c.birth, c.postcode}
+			survivor := harold.with("number", nth(80+i))
+			s.load(merged.plain(), survivor.plain())
+			s.expect(s.office("merge", mergeArgs(merged.number, survivor.number)), 200)
+
+			search := s.ask("user:clinician", "GET", pds+"/Patient?family="+c.family+"&birthdate=eq"+c.birth, "")
+			got := fmt.Sprint(matched(merged) == survivor.number, matched(unnumbered(merged)) == "",
+				s.expect(search, 200).Get("total").Int() == 0, create(merged, "") == 201)
+			if want := fmt.Sprint(true, c.temporary, c.temporary, c.temporary); got != want {
+				t.Errorf("%+v: matched by number, unmatched without, not found and created again are %s, want %s", c, got, want)
+			}
+		}
+
+		current := details{nth(90), "Zulu", "Foxtrot", "male", "1966-01-01", noFixedAbode}
+		s.load(current.plain())
+		if matched(unnumbered(current)) != "" || matched(unnumbered(current).with("postcode", "LS7 2AA")) != "" {
+			t.Error("a name of the phonetic alphabet matches an unidentified patient")
+		}
+		if status := create(current, ignoreAlikes); status != 201 {
+			t.Errorf("a second patient with that name gets %d", status)
+		}
+		if !s.issues(current).Get(`issues.#(code=="placeholder-name")`).Exists() {
+			t.Error("data quality takes that name for a real one")
+		}
+	})
+}
+
 func TestNeedForAnInterpreterIsNotLost(t *testing.T) {
 	clustertest.Simulate(t, func(t *testing.T) {
 		s := newIdentitySpine(t)

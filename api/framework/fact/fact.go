@@ -70,7 +70,8 @@ type Fact struct {
 	// Related starts with the NHS number of the other party, if any: the mother for a birth, or the surviving number
 	// for a merge. It then lists the merged numbers through which the fact has been relayed, to prevent loops.
 	Related string
-	// Detail is the payload of a birth notification, or of a published message or signal, or the cause of an alert.
+	// Detail is the payload of a birth notification, or of a published message or signal, or the cause of an alert, or
+	// FromLoad.
 	Detail []byte
 }
 
@@ -83,10 +84,20 @@ const (
 	AlertIdentity = "identity"
 )
 
+// FromLoad is the Detail of a change that a load has made to a Patient. It is signalled like any other change, but never
+// becomes an event message. Release 0.10 would take it for an alert.
+const FromLoad = "load"
+
+// IsFromLoad reports whether an event is a fact with the Detail FromLoad.
+func IsFromLoad(e record.Event) bool {
+	f, err := Parse(e)
+	return err == nil && string(f.Detail) == FromLoad
+}
+
 // IsAlert reports whether f is an alert.
 func (f Fact) IsAlert() bool {
 	isOfPatient := f.Kind == RecordChange || f.Kind == NumberChange || f.Kind == FlagsChange
-	return isOfPatient && len(f.Detail) > 0
+	return isOfPatient && len(f.Detail) > 0 && string(f.Detail) != FromLoad
 }
 
 // Event encodes f for inclusion in a mutation.

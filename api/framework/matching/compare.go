@@ -63,6 +63,9 @@ type Comparison struct {
 
 // Compare compares details with a person. It is pure. The NHS numbers on both sides must be surviving ones.
 func Compare(d Details, person Identity) Comparison {
+	if person.hasOnlyPhoneticName() {
+		person.Families, person.Givens = nil, nil
+	}
 	c := Comparison{
 		number:     compareValues(d.Number, person.Number),
 		gender:     compareValues(knownGender(d.Gender), knownGender(person.Gender)),

@@ -78,7 +78,7 @@ type Index interface {
 	Fuzzy(p Probe, limit int) *index.Query
 	// Compare scores one stored Patient against a probe, reading from a view of its shard.
 	Compare(r record.Reader, patient record.Record, p Probe) (Fit, error)
-	// AddIdentity adds the names and postcodes of one stored Patient to an identity.
+	// AddIdentity adds the names, postcodes and birth dates of one stored Patient to an identity.
 	AddIdentity(r record.Reader, patient record.Record, to *Identity) error
 }
 
@@ -94,6 +94,9 @@ func withoutWildcards(text string) string { return strings.ReplaceAll(text, "*",
 // names returns the names that are not empty. A later name takes a missing part from the first, because a maiden name
 // alone would fit the person's twin sister in full.
 func (d Details) names() (all []Name) {
+	if d.HasPhoneticName() {
+		d.Names = d.Names[1:]
+	}
 	for _, name := range d.Names[:min(len(d.Names), MaxNames)] {
 		name = name.known()
 		switch {
@@ -149,6 +152,7 @@ func (p Probe) lacksName() bool { return p.Family == "" || p.Given == "" }
 
 // HasPlaceholder reports whether a name or the postcode is a placeholder, and so counts as not sent.
 func (d Details) HasPlaceholder() bool {
-	isPlaceholder := func(n Name) bool { return IsPlaceholderName(n.Family) || IsPlaceholderName(n.Given) }
-	return IsPlaceholderPostcode(d.Postcode) || slices.ContainsFunc(d.Names, isPlaceholder)
+	return IsPlaceholderPostcode(d.Postcode) || slices.ContainsFunc(d.Names, Name.hasPlaceholder) || d.HasPhoneticName()
 }
+
+func (n Name) hasPlaceholder() bool { return IsPlaceholderName(n.Family) || IsPlaceholderName(n.Given) }

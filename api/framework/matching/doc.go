@@ -13,8 +13,9 @@
 //
 // The [Index] only finds candidates. [Compare] then says of each detail whether it agrees, conflicts or is unknown, as
 // a placeholder is. Each use applies its own threshold to that [Comparison]: the steps above, the stricter
-// [Matcher.Confirm] and [Matcher.IsCertain], creates, loads, [OwnerCheck] and the search for duplicates. All are in
-// thresholds.go.
+// [Matcher.Confirm] and [Matcher.IsCertain], creates and the search for duplicates. All are in thresholds.go.
+//
+// A record that is filed by its NHS number needs no match. [IsOwner] only decides whether its details rule that out.
 //
 // Everything is safe for concurrent use.
 package matching

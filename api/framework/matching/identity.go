@@ -21,8 +21,31 @@ type Identity struct {
 	Restricted bool
 	// Gender is the current FHIR code, and Birth a FHIR date.
 	Gender, Birth string
-	BirthOrder    int
-	Mother        fhir.Number
+	// Births has the current and former birth dates. Only [IsOwner] compares them.
+	Births     []string
+	BirthOrder int
+	Mother     fhir.Number
+}
+
+// Add adds the names and the birth date of one version of the person.
+func (i *Identity) Add(d Details) {
+	for _, name := range d.names() {
+		i.Families = append(i.Families, name.Family)
+		i.Givens = append(i.Givens, strings.TrimSpace(name.Given+" "+name.Further))
+	}
+	i.Births = append(i.Births, d.Birth)
+}
+
+// identity returns the identity of a person who has only these details.
+func (d Details) identity() Identity {
+	i := Identity{Number: d.Number, Postcodes: []string{d.Postcode}, Gender: d.Gender, Birth: d.Birth}
+	i.Add(d)
+	return i
+}
+
+// StoredDetails returns the details of a stored patient, without the NHS number.
+func StoredDetails(p people.Demographics) Details {
+	return Details{Names: []Name{NewName(p.Family, p.Given)}, Gender: p.Gender, Birth: p.Birth, Postcode: p.Postcode}
 }
 
 // usualIdentity returns the identity with only the usual name and the home address.

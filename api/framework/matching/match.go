@@ -162,10 +162,17 @@ func (m Matcher) crossCheck(ctx context.Context, d Details) (result Result, owne
 	result = Result{Outcome: None, Step: CrossCheck, Number: state}
 	d.Number = person.Number
 	c, err := m.compareLazily(ctx, look, d, person)
-	if err != nil || !c.confirmsNumber() {
+	if err != nil {
 		return result, person.Number, err
 	}
 	person.Fit = Fit{Score: 1}
+	if !c.confirmsNumber() {
+		confirmed, err := confirmsTemporary(ctx, look, d)
+		if confirmed {
+			result.Outcome, result.Person = Matched, person
+		}
+		return result, person.Number, err
+	}
 	var others []rival
 	if c.isLoose() {
 		others, _, err = m.exactOthers(ctx, d, c.postcode == equal)

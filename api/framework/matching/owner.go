@@ -2,6 +2,7 @@ package matching
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"vertebra/api/fhir"
@@ -9,55 +10,122 @@ import (
 	"vertebra/api/framework/service"
 )
 
-const (
-	otherPersonText = "The Patient has neither the birth date nor a first name of the person whose NHS number it has"
-	// otherPersonWarning is a member of validate.WarningHeader.
-	otherPersonWarning = `other-person="Patient"`
-)
+// IsOwner reports whether details that were sent with an NHS number may describe its owner. Loads, results, orders,
+// vaccinations and birth notifications all decide by it. current has the owner's usual details, and known all the names
+// and birth dates that the owner has had.
+//
+// The details are another person's if they contradict a name or the birth date, and confirm neither the birth date nor
+// a first name. One mistake, a nickname or a married name therefore passes. A family name confirms nothing, because
+// relatives share it. What is missing or a placeholder does neither, and nor does a name or a date that is only similar.
+func IsOwner(d, current Details, known Identity) bool {
+	if current.IsUnidentified() {
+		return true
+	}
+	birth := compareBirths(d.Birth, known.Births)
+	c := Compare(d, known)
+	if birth == equal || c.anyGiven == equal || hasFirstNameWithASlip(d, known) {
+		return true
+	}
+	estimated := d.hasEstimatedBirth() || current.hasEstimatedBirth()
+	return c.anyGiven != conflict && c.family != conflict && (birth != conflict || estimated)
+}
 
-// OwnerCheck keeps a clinical record from being filed under another person's NHS number.
+// compareBirths compares a birth date with each that a person has had. A year or a month equals the days in it.
+func compareBirths(sent string, recorded []string) (best agreement) {
+	if _, valid := fhir.ParseDate(sent); !valid {
+		return notSent
+	}
+	for _, birth := range recorded {
+		if birth != "" && (strings.HasPrefix(sent, birth) || strings.HasPrefix(birth, sent)) {
+			return equal
+		}
+		best = max(best, compareDates(sent, birth))
+	}
+	return best
+}
+
+// hasFirstNameWithASlip reports whether the details have one of a person's first names as an initial or misspelt. Names
+// that merely sound alike, such as Isla and Ella, may be those of sisters.
+func hasFirstNameWithASlip(d Details, person Identity) bool {
+	for _, name := range d.names() {
+		sent := parseGivenNames(name.Given).first()
+		fits := func(given string) bool {
+			recorded := parseGivenNames(given).first()
+			return abbreviates(sent, recorded) || isMisspelling(sent, recorded)
+		}
+		if sent != "" && slices.ContainsFunc(person.Givens, fits) {
+			return true
+		}
+	}
+	return false
+}
+
+const otherPersonText = " has neither the birth date nor a first name of the person whose NHS number it has"
+
+// OwnerCheck keeps a record from being filed under another person's NHS number.
 type OwnerCheck struct {
 	Env   *service.Env
 	Index Index
 }
 
-// Check returns an *fhir.Issue if a Patient that was sent with the NHS number n cannot be that number's owner. The
-// sandbox gets a warning for validate.Warn instead. patient may be nil.
-//
-// An unknown number passes, because the record must not be lost. So does a very restricted patient's, because no search
-// may confirm that patient's details.
-func (c OwnerCheck) Check(ctx context.Context, n fhir.Number, patient *fhir.Value) (warning string, err error) {
+// Ownership says whether a Patient that a client has sent describes the owner of an NHS number.
+type Ownership struct {
+	// Another means that it describes another person.
+	Another bool
+	// Secret means that the owner is very restricted. The client must not learn the value of Another, or it could
+	// discover the owner's details by guessing.
+	Secret bool
+}
+
+// Compare compares a Patient, which may be nil, with the owner of the NHS number n. An unknown number passes, because
+// the record must not be lost.
+func (c OwnerCheck) Compare(ctx context.Context, n fhir.Number, patient *fhir.Value) (Ownership, error) {
 	d := DetailsOf(patient)
-	if _, dated := fhir.ParseDate(d.Birth); !dated || len(d.Names) == 0 || n == "" {
-		return "", nil
+	if n == "" || d.Birth == "" && len(d.Names) == 0 {
+		return Ownership{}, nil
 	}
 	m := Matcher{Store: c.Env.Store, Index: c.Index}
 	look := m.Store.Within(0)
 	owner, _, err := m.read(ctx, look, n, nil)
 	if err != nil {
-		return "", err
+		return Ownership{}, err
 	}
-	if owner.Demographics.Birth == d.Birth { // as for nearly every record
-		return "", nil
+	secret := owner.Security == people.VeryRestricted
+	// Nearly every record has the right birth date. For a secret owner, the shortcut's speed would confirm a guess.
+	sameBirth := d.Birth != "" && d.Birth == owner.Demographics.Birth
+	if owner.Number == "" || sameBirth && !secret {
+		return Ownership{}, nil
 	}
-	if owner.Number == "" || owner.Security == people.VeryRestricted {
-		return "", nil
-	}
-	identity, err := m.identity(ctx, look, owner)
+	known, err := m.identity(ctx, look, owner)
 	if err != nil {
-		return "", err
+		return Ownership{}, err
 	}
+	return Ownership{Another: !IsOwner(d, StoredDetails(owner.Demographics), known), Secret: secret}, nil
+}
+
+// Respond returns an *fhir.Issue if the client may learn that it has sent another person's details. The sandbox gets a
+// warning for validate.Warn instead. subject names the resource in that issue, as in "The Patient".
+func (c OwnerCheck) Respond(o Ownership, subject string) (warning string, err error) {
 	switch {
-	case !contradictsOwner(d, identity):
+	case !o.Another || o.Secret:
 		return "", nil
 	case c.Env.Sandbox:
-		return otherPersonWarning, nil
+		return OtherPersonWarning, nil
 	}
 	return "", &fhir.Issue{
-		Status: 400, Severity: "error", Type: "invalid", Diagnostics: otherPersonText,
+		Status: 400, Severity: "error", Type: "invalid", Diagnostics: subject + otherPersonText,
 		Detail: "check the NHS number against the patient's name and birth date",
 	}
 }
 
-// isSameDate reports whether two FHIR dates are equal, or one is the year or the month of the other.
-func isSameDate(a, b string) bool { return strings.HasPrefix(a, b) || strings.HasPrefix(b, a) }
+// OtherPersonWarning is the sandbox's member of validate.WarningHeader for another person's details.
+const OtherPersonWarning = `other-person="Patient"`
+
+// Check combines Compare and Respond for a record that is stored unless it is rejected.
+func (c OwnerCheck) Check(ctx context.Context, n fhir.Number, patient *fhir.Value) (warning string, err error) {
+	o, err := c.Compare(ctx, n, patient)
+	if err != nil {
+		return "", err
+	}
+	return c.Respond(o, "The Patient")
+}

@@ -134,6 +134,13 @@ func (m Matcher) search(ctx context.Context, step Step, probes []Probe, wanted f
 			continue
 		}
 		seen[c.Number] = true
+		temporary, err := m.isTemporaryHit(ctx, h.look, c, probes)
+		if err != nil {
+			return false, err
+		}
+		if temporary {
+			continue
+		}
 		if err := visit(h.look, c); err != nil {
 			return false, err
 		}

@@ -1,7 +1,5 @@
 package matching
 
-import "strings"
-
 // allowsNumber is the threshold for an NHS number without a birth date.
 func (c Comparison) allowsNumber() bool { return !c.namesContradict() && c.gender != conflict }
 
@@ -98,52 +96,4 @@ func (c Comparison) IsPossibleDuplicate() bool { return c.linkDoubt() == "" && !
 // IsAnotherPerson is the threshold of creates, which a similar patient prevents unless a detail tells the two apart.
 func (c Comparison) IsAnotherPerson() bool {
 	return c.birthOrder == conflict || c.mother == conflict || c.further == conflict
-}
-
-// SharesNothing is the threshold of loads for details that cannot describe the owner of their NHS number. The birth
-// date, the first name and the family name differ from every one that the owner has had, as far as they are known, and
-// at least two of them are known.
-func SharesNothing(d Details, names []Name, births []string) bool {
-	var owner Identity
-	for _, name := range names {
-		name = name.known()
-		owner.Families = append(owner.Families, name.Family)
-		owner.Givens = append(owner.Givens, strings.TrimSpace(name.Given+" "+name.Further))
-	}
-	c := Compare(d, owner)
-	c.birth = notRecorded
-	for _, birth := range births {
-		agreement := compareValues(d.Birth, birth)
-		if agreement == conflict && isSameDate(birth, d.Birth) {
-			agreement = equal
-		}
-		c.birth = max(c.birth, agreement)
-	}
-	known := 0
-	for _, detail := range [...]agreement{c.birth, c.anyGiven, c.family} {
-		if detail == equal {
-			return false
-		}
-		if !detail.isUnknown() {
-			known++
-		}
-	}
-	return known >= 2
-}
-
-// contradictsOwner is the threshold of results, orders and vaccinations, which are filed by NHS number. Either the birth
-// date or the first name may be wrong, as with a typing mistake or a nickname, but not both. The family name proves
-// nothing, because relatives share it.
-func contradictsOwner(d Details, owner Identity) bool {
-	if isSameDate(d.Birth, owner.Birth) || Compare(d, owner).anyGiven != conflict {
-		return false
-	}
-	for _, name := range d.names() {
-		for _, given := range owner.Givens {
-			if abbreviates(fold(name.Given), fold(given)) {
-				return false
-			}
-		}
-	}
-	return true
 }

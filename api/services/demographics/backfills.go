@@ -7,6 +7,7 @@ import (
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -29,12 +30,8 @@ func backfills() []service.Backfill {
 			}
 			return record.Subject(retained), func(tx *txn.Tx) error { return Restrict(tx, retained, standing.Security) }
 		}},
-		{Name: "people", Table: record.Demographics, Update: func(rec record.Record) (record.Subject, txn.Func) {
-			if IsNormalised(rec) {
-				return "", nil
-			}
-			return rec.Key.Subject, func(tx *txn.Tx) error { return Repair(tx, fhir.Number(rec.Key.Subject)) }
-		}},
+		{Name: "people", Table: record.Demographics, Update: backfillRepair},
+		{Name: "identifiers", Since: versions.Release11, Table: record.Demographics, Update: backfillIdentifier},
 		{Name: people.UnusualBackfill, Table: record.Demographics, Update: func(rec record.Record) (record.Subject, txn.Func) {
 			if standing, err := people.AccessStatusOf(rec); err != nil || !standing.IsUnusual() {
 				return "", nil
@@ -43,6 +40,22 @@ func backfills() []service.Backfill {
 		}},
 		{Name: people.ConcealedBackfill, Table: record.Demographics, Update: backfillConcealed},
 	}
+}
+
+// backfillRepair normalises a Patient.
+func backfillRepair(rec record.Record) (record.Subject, txn.Func) {
+	if IsNormalised(rec) {
+		return "", nil
+	}
+	return rec.Key.Subject, func(tx *txn.Tx) error { return Repair(tx, fhir.Number(rec.Key.Subject)) }
+}
+
+// backfillIdentifier is backfillRepair for the Patients that lack their NHS number as the first identifier.
+func backfillIdentifier(rec record.Record) (record.Subject, txn.Func) {
+	if hasNumberFirst(rec) {
+		return "", nil
+	}
+	return backfillRepair(rec)
 }
 
 // backfillConcealed gives a restricted, merged or invalidated patient the posting that says so.

@@ -99,7 +99,11 @@ func (b *birth) useStructure(bundle *fhir.Value) {
 			b.usage.Use(status)
 		}
 	}
-	b.usage.Use(b.entries[entryMother].resource.Get("identifier").At(0))
+	mother := b.entries[entryMother].resource
+	b.usage.Use(mother.Get("identifier").At(0), mother.Get("birthDate"))
+	for _, name := range mother.Get("name").List() { // they are compared with the owner of her NHS number
+		b.usage.Use(name.Get("use"), name.Get("family"), name.Get("given"))
+	}
 	relation := b.entries[entryRelation].resource
 	if id := relation.Get("identifier").At(0); id.Get("value").Str() == b.motherNumber().Str() {
 		b.usage.Use(id)

@@ -1,12 +1,14 @@
 package demographics
 
 import (
+	"context"
 	"strconv"
 	"time"
 
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/ignored"
 	"vertebra/api/fhir/issues"
+	"vertebra/api/framework/matching"
 	"vertebra/api/framework/people"
 	"vertebra/storage/record"
 )
@@ -78,6 +80,7 @@ func ParseBirth(body []byte, ignorePotential bool, now time.Time) (NewPatient, e
 	n := newPatientFrom(b.baby, death, b.usage)
 	n.newborn, n.ignorePotential = true, ignorePotential
 	n.mother, _ = fhir.ParseNumber(b.motherNumber().Str())
+	n.motherPatient, n.secondMother = b.entries[entryMother].resource, b.findSecondMother(n.mother)
 	n.notification = b.eventDetails()
 	b.useStructure(v)
 	n.ignoredFields = b.usage.Fields("Bundle", v)
@@ -196,6 +199,37 @@ func (b *birth) checkMother() error {
 		}
 	}
 	return nil
+}
+
+// findSecondMother returns an error if the mother's Patient or RelatedPerson has another NHS number than hers.
+func (b *birth) findSecondMother(mother fhir.Number) error {
+	for _, e := range [...]birthEntry{b.entries[entryMother], b.entries[entryRelation]} {
+		for i, identifier := range e.resource.Get("identifier").List() {
+			n, valid := fhir.ReadNumber(matching.NumberIn(identifier))
+			if valid && n != mother && identifier.Get("use").Str() != "old" {
+				return issues.NewIssue(issues.CodeInvalidValue, "Invalid value - a second NHS number of the mother is in "+
+					"field '"+e.at+indexed("identifier", i)+"/value'")
+			}
+		}
+	}
+	return nil
+}
+
+// checkMotherIsOwner returns an error if a notification may link the newborn to another person than the mother that it
+// describes. The sandbox gets a warning instead.
+func (s *server) checkMotherIsOwner(ctx context.Context, n NewPatient) (warning string, err error) {
+	if n.secondMother != nil && s.env.Sandbox {
+		return matching.OtherPersonWarning, nil
+	}
+	if n.secondMother != nil {
+		return "", n.secondMother
+	}
+	check := matching.OwnerCheck{Env: s.env, Index: Index{}}
+	ownership, err := check.Compare(ctx, n.mother, n.motherPatient)
+	if err != nil {
+		return "", err
+	}
+	return check.Respond(ownership, "The mother's Patient")
 }
 
 // motherWrite returns the write of a RelatedPerson that refers to the mother's record, effective from the date of

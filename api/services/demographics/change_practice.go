@@ -85,7 +85,7 @@ func ChangePractice(tx *txn.Tx, practice string, address *fhir.Value, now time.T
 	meta, version := cmp.Or(tree.Get("meta"), fhir.NewObject()), tx.NextVersion(rec.Key, rec.Version)
 	meta.Set("versionId", fhir.NewString(strconv.FormatUint(version, 10)))
 	tree.Set("meta", meta)
-	tx.Emit(facts(n, version, u.before, tree, people.Status{}, people.Status{}, now)...)
+	tx.Emit(facts(n, version, u.before, tree, people.Status{}, people.Status{}, now, nil)...)
 	_, err = u.req.decide(tx, n, rec, tree.JSON())
 	return err
 }

@@ -2,6 +2,7 @@ package demographics
 
 import (
 	"strings"
+	"time"
 
 	"github.com/tidwall/gjson"
 
@@ -75,7 +76,7 @@ func (n NewPatient) potentialFit(d index.Document, family string, asked *fuzzyNa
 func (n NewPatient) repeatsGivenNames(d index.Document) bool {
 	sent := spaced(n.given)
 	switch {
-	case matching.IsPlaceholderName(n.family + " " + sent):
+	case matching.IsPlaceholderName(n.family + " " + sent), n.hasPhoneticName():
 		return false
 	case sent == "":
 		return !n.newborn && d.First(fieldGiven) == ""
@@ -86,6 +87,17 @@ func (n NewPatient) repeatsGivenNames(d index.Document) bool {
 		}
 	}
 	return false
+}
+
+// hasPhoneticName reports whether the new patient has the temporary name of an unidentified one.
+func (n NewPatient) hasPhoneticName() bool {
+	born, err := time.Parse("20060102", n.birth)
+	if err != nil {
+		return false
+	}
+	name := matching.Name{Family: n.family, Given: spaced(n.given)}
+	d := matching.Details{Names: []matching.Name{name}, Birth: born.Format(time.DateOnly), Postcode: n.postcode}
+	return d.HasPhoneticName()
 }
 
 // spaced returns a document's given names, separated by spaces.

@@ -32,6 +32,10 @@ type NewPatient struct {
 	newborn, ignorePotential bool
 	mother                   fhir.Number
 	birthOrder               int
+	// motherPatient is the mother's Patient in a birth notification.
+	motherPatient *fhir.Value
+	// If set, secondMother is the error for another NHS number that the notification gives the mother.
+	secondMother error
 	// security is the initial confidentiality.
 	security people.Security
 	// notification holds the details for the birth event that the Patient lacks.

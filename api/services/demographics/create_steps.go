@@ -214,7 +214,7 @@ func (n *creation) unique(ctx context.Context, claim Claim) error {
 		return issues.NewIssue(issues.CodeMultipleMatches,
 			"Unable to create new patient. Multiple matches found for supplied demographic data.")
 	}
-	hits, err := n.hits(ctx, found)
+	hits, err := n.hits(ctx, found, &query, dateRange{n.newcomer.birth, n.newcomer.birth})
 	if err != nil {
 		return err
 	}
@@ -222,6 +222,9 @@ func (n *creation) unique(ctx context.Context, claim Claim) error {
 	for i, hit := range hits {
 		if hit.Record.Version == 0 { // merged into an unknown number, but still a duplicate
 			matches = append(matches, found.Matches[i])
+			continue
+		}
+		if hit.temporary {
 			continue
 		}
 		mother, err := n.motherOfHit(ctx, found, hit)

@@ -14,17 +14,26 @@ import (
 
 // StoredDocument returns the search document of a stored Patient.
 func StoredDocument(r record.Reader, stored record.Record, now time.Time) (index.Document, error) {
-	a, err := attributesOf(stored)
+	p, err := storedPerson(r, stored, now)
 	if err != nil {
 		return nil, err
+	}
+	return PersonDocument(p), nil
+}
+
+// storedPerson returns a stored Patient with its register and status.
+func storedPerson(r record.Reader, stored record.Record, now time.Time) (Person, error) {
+	a, err := attributesOf(stored)
+	if err != nil {
+		return Person{}, err
 	}
 	register, _, err := r.Get(record.Key{Subject: stored.Key.Subject, Table: record.Register})
 	if err != nil {
-		return nil, err
+		return Person{}, err
 	}
 	p := Person{Number: fhir.Number(stored.Key.Subject), Body: stored.Body, Status: a.Status, Now: now}
 	p.Register, err = DecodeRegister(register.Body)
-	return PersonDocument(p), err
+	return p, err
 }
 
 // forIndexing returns p normalised as a load would store it today, for indexing only. An address that has ended becomes

@@ -113,11 +113,15 @@ func (s *shelf) count(t testing.TB, query string) int {
 
 // TestRepair checks that an unnormalised Patient gets exactly one new version.
 func TestRepair(t *testing.T) {
+	const identifier = `{"system":"https://fhir.nhs.uk/Id/nhs-number","value":"` + jane + `"}`
 	for _, c := range []struct{ patient, path, want string }{
+		{`"active":true`, "identifier", `[` + identifier + `]`},
+		{`"identifier":[{"system":"urn:pas","value":"H1"}]`, "identifier.#.value", `["` + jane + `","H1"]`},
 		{`"name":[{"use":"official","family":"Pendle"}]`, "name.0.use", `"usual"`},
 		{`"name":[{"use":"usual","family":"Pendle"}],"address":[{"postalCode":"LS1 6AE"}]`, "address.0.use", `"home"`},
 		{`"deceasedBoolean":true`, "extension.0.extension.0.valueCodeableConcept.coding.0.code", `"1"`},
-		{`"name":[{"use":"usual","family":" O’Leary","period":{"end":"2015-01-01"}},{"use":"old","family":"Hart"}],"address":[{"use":"home"},{"use":"old"}]`, "", ""},
+		{`"identifier":[` + identifier + `],"address":[{"use":"home"},{"use":"old"}],` +
+			`"name":[{"use":"usual","family":" O’Leary","period":{"end":"2015-01-01"}},{"use":"old","family":"Hart"}]`, "", ""},
 	} {
 		s := newShelf()
 		before := s.keep(t, `"id":"`+jane+`",`+c.patient)

@@ -14,14 +14,14 @@ import (
 
 // facts returns the events for a change to a Patient: one for each specific kind of change, and a general one. Events
 // carry only the kind and version, and their details are read at delivery. was and is are the statuses before and
-// after.
+// after. detail is nil or fact.FromLoad.
 func facts(number fhir.Number, version uint64, before, after *fhir.Value, was, is people.Status,
-	now time.Time) []record.Event {
+	now time.Time, detail []byte) []record.Event {
 	of := record.Subject(number)
 	var events []record.Event
 	emit := func(kind string, changed bool) {
 		if changed {
-			events = append(events, fact.Fact{Kind: kind, Subject: of, Version: version}.Event())
+			events = append(events, fact.Fact{Kind: kind, Subject: of, Version: version, Detail: detail}.Event())
 		}
 	}
 	left, home := homeOf(before), homeOf(after)
@@ -32,9 +32,11 @@ func facts(number fhir.Number, version uint64, before, after *fhir.Value, was, i
 		!fhir.Equal(itemWithKey(before.Get("extension"), "url", extensionDeath), itemWithKey(after.Get("extension"), "url", extensionDeath)))
 	emit(fact.FlagsChange, securityOf(before) != securityOf(after))
 	if is.State != people.Live && was != is {
-		events = append(events, fact.Fact{Kind: fact.NumberChange, Subject: of, Version: version, Related: string(is.MergedInto)}.Event())
+		change := fact.Fact{Kind: fact.NumberChange, Subject: of, Version: version, Related: string(is.MergedInto), Detail: detail}
+		events = append(events, change.Event())
 	}
-	return append(events, fact.Fact{Kind: fact.RecordChange, Subject: of, Version: version}.Event())
+	emit(fact.RecordChange, true)
+	return events
 }
 
 // homeOf returns the home address, or else the first address, or nil.
@@ -62,7 +64,10 @@ func securityOf(patient *fhir.Value) string {
 }
 
 // emitFacts emits the events for the change from p.Before to p.
-func (p Person) emitFacts(tx *txn.Tx) error {
+func (p Person) emitFacts(tx *txn.Tx) error { return p.emitFactsWith(tx, nil) }
+
+// emitFactsWith is like emitFacts, but gives the events a detail.
+func (p Person) emitFactsWith(tx *txn.Tx, detail []byte) error {
 	was, err := attributesOf(p.Before)
 	if err != nil {
 		return err
@@ -75,7 +80,7 @@ func (p Person) emitFacts(tx *txn.Tx) error {
 	if err != nil {
 		return fmt.Errorf("demographics: loaded Patient: %w", err)
 	}
-	tx.Emit(facts(p.Number, p.Version, before, after, was.Status, p.Status, p.Now)...)
+	tx.Emit(facts(p.Number, p.Version, before, after, was.Status, p.Status, p.Now, detail)...)
 	return nil
 }
 

@@ -198,7 +198,7 @@ func (BackOffice) Describe(r record.Reader, n fhir.Number) (all []*fhir.Value, e
 			if err != nil {
 				return nil, err
 			}
-			if rec.Key == loadedLinesKey(subject) {
+			if rec.Key == loadMemoryKey(subject) || rec.Key == lineHashesKey(subject) {
 				continue
 			}
 			if seen++; seen > maxDescribedVersions && rec.Key.Table == record.Demographics {

@@ -23,7 +23,7 @@ func (s Seed) Append(b []byte) []byte {
 	}
 	into, _ := s.Merges()
 	b = binary.AppendUvarint(append(b, flags, byte(s.security), byte(s.status.State)), s.version)
-	b = binary.BigEndian.AppendUint64(binary.AppendUvarint(b, uint64(s.fields)), s.hash)
+	b = record.AppendBytes(binary.AppendUvarint(b, uint64(s.fields)), s.statement)
 	b = record.AppendBytes(record.AppendBytes(record.AppendBytes(b, into), s.number), s.ownID)
 	b = record.AppendBytes(record.AppendBytes(b, s.before), s.after)
 	for _, v := range [...]*Values{&s.register.History, &s.register.Hidden} {
@@ -38,17 +38,17 @@ func DecodeSeed(b []byte, now time.Time) (Seed, error) {
 	d := &record.Decoder{Rest: b}
 	flags, security, state := d.Byte(), people.Security(d.Byte()), people.State(d.Byte())
 	s := Seed{
-		now:      now,
-		security: security,
-		version:  d.Uvarint(),
-		fields:   fieldSet(d.Uvarint()),
-		hash:     d.Uint64(),
-		status:   people.Status{State: state, MergedInto: fhir.Number(d.Bytes())},
-		number:   fhir.Number(d.Bytes()),
-		ownID:    string(d.Bytes()),
-		before:   d.Bytes(),
-		after:    d.Bytes(),
-		register: Register{History: decodeValues(d), Hidden: decodeValues(d)},
+		now:       now,
+		security:  security,
+		version:   d.Uvarint(),
+		fields:    fieldSet(d.Uvarint()),
+		statement: decodeOptional(d),
+		status:    people.Status{State: state, MergedInto: fhir.Number(d.Bytes())},
+		number:    fhir.Number(d.Bytes()),
+		ownID:     string(d.Bytes()),
+		before:    d.Bytes(),
+		after:     d.Bytes(),
+		register:  Register{History: decodeValues(d), Hidden: decodeValues(d)},
 	}
 	for i, flag := range s.flags() {
 		*flag = flags&(1<<i) != 0
@@ -60,7 +60,15 @@ func DecodeSeed(b []byte, now time.Time) (Seed, error) {
 }
 
 func (s *Seed) flags() [7]*bool {
-	return [...]*bool{&s.statesValidity, &s.alive, &s.keepsMerge, &s.announce, &s.earlier, &s.guarded, &s.forced}
+	return [...]*bool{&s.statesValidity, &s.alive, &s.keepsMerge, &s.announce, &s.earlier, &s.isLine, &s.forced}
+}
+
+// decodeOptional decodes bytes that are nil if they are empty.
+func decodeOptional(d *record.Decoder) []byte {
+	if b := d.Bytes(); len(b) > 0 {
+		return b
+	}
+	return nil
 }
 
 func decodeValues(d *record.Decoder) Values {

@@ -39,13 +39,7 @@ func isNHSNumberSystem(system string) bool {
 func (f seedForm) readNumber() error {
 	id, identifiers := f.patient.Get("id"), f.patient.Get("identifier")
 	number, isNumber := fhir.ReadNumber(id.Str())
-	place := slices.IndexFunc(identifiers.List(), func(i *fhir.Value) bool {
-		return isNHSNumberSystem(i.Get("system").Str()) && i.Get("use").Str() != "old"
-	})
-	named := place >= 0
-	if !named && absent(identifiers.At(0).Get("system")) {
-		place = 0
-	}
+	place, named := numberPlace(identifiers)
 	identifier := identifiers.At(place)
 	if value := identifier.Get("value"); value != nil {
 		same, ok := fhir.ReadNumber(value.Str())
@@ -70,10 +64,46 @@ func (f seedForm) readNumber() error {
 	if id.Str() != string(number) {
 		f.patient.Set("id", fhir.NewString(string(number)))
 	}
-	if place > 0 { // readers expect it first
+	putNumberFirst(f.patient, number)
+	return nil
+}
+
+// numberPlace returns the index of the identifier that is meant for the NHS number, or -1. That is the current one with
+// its system, or else a first one without a system.
+func numberPlace(identifiers *fhir.Value) (place int, named bool) {
+	place = slices.IndexFunc(identifiers.List(), func(i *fhir.Value) bool {
+		return isNHSNumberSystem(i.Get("system").Str()) && i.Get("use").Str() != "old"
+	})
+	if place < 0 && identifiers.At(0) != nil && absent(identifiers.At(0).Get("system")) {
+		return 0, false
+	}
+	return place, place >= 0
+}
+
+// putNumberFirst makes the NHS number the first identifier of a Patient, where national clients read it.
+func putNumberFirst(patient *fhir.Value, n fhir.Number) {
+	identifiers := patient.Get("identifier")
+	if identifiers == nil {
+		// Its place must not depend on whether a load or a repair adds it, so that both give the same bytes.
+		identifiers = fhir.NewArray()
+		afterID := 1 + slices.IndexFunc(patient.Properties, func(p fhir.Property) bool { return p.Name == "id" })
+		patient.Properties = slices.Insert(patient.Properties, afterID, fhir.Property{Name: "identifier", Value: identifiers})
+	}
+	place, named := numberPlace(identifiers)
+	identifier := identifiers.At(place)
+	switch value := identifier.Get("value"); {
+	case named && value == nil:
+		identifier.Set("value", fhir.NewString(string(n)))
+	case named:
+	case value != nil && value.Str() == string(n):
+		identifier.SetFirst("system", fhir.NewString(people.NumberSystem))
+	default:
+		identifiers.Items = slices.Insert(identifiers.Items, 0, newIdentifier(people.NumberSystem, string(n)))
+		return
+	}
+	if place > 0 {
 		identifiers.Items = slices.Insert(slices.Delete(identifiers.Items, place, place+1), 0, identifier)
 	}
-	return nil
 }
 
 // readLinks interprets a replaced-by link as a merge.

@@ -83,8 +83,8 @@ func testNumber(id string) fhir.Number {
 	}
 }
 
-// checkOwner rejects the seed if its test number belongs to a different source ID.
-func (s Seed) checkOwner(stored []byte) error {
+// checkTestNumber rejects the seed if its test number belongs to a different source ID.
+func (s Seed) checkTestNumber(stored []byte) error {
 	if s.ownID == "" || gjson.GetBytes(stored, `identifier.#(system=="`+ownIDSystem+`").value`).Str == s.ownID {
 		return nil
 	}

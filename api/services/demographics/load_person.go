@@ -9,6 +9,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/issues"
 	"vertebra/api/fhir/validate"
+	"vertebra/api/framework/fact"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
@@ -18,8 +19,8 @@ import (
 // 201 and keeps the seed's version, or 1. A replaced patient gets 200 and the next version. If nothing would change,
 // Load returns 200 and keeps the version, so a load can be restarted.
 //
-// The Patient and its register are written atomically. Events are emitted only if the seed sets pds.announce, because
-// filling a cluster is not news to subscribers.
+// The Patient and its register are written atomically. A line that changes a stored patient is signalled to
+// subscribers. Event messages are sent only if the seed sets pds.announce.
 //
 // It returns a *MergedSecurityError if it must first read the patient's merged numbers, and an *fhir.Issue if a test
 // number collides or the seed would undo a status that a load may not undo.
@@ -28,10 +29,10 @@ func Load(tx *txn.Tx, s Seed) (fhir.Response, error) {
 	if err != nil {
 		return fhir.Response{}, err
 	}
-	return s.replace(tx, old)
+	return s.apply(tx, old, Seed.replace)
 }
 
-// replace is Load for a transaction that has read the stored Patient old, whose version is 0 if there is none.
+// replace stores the seed in place of the Patient old, whose version is 0 if there is none.
 func (s Seed) replace(tx *txn.Tx, old record.Record) (fhir.Response, error) {
 	s, err := s.withStatuses(tx, old)
 	if err != nil {
@@ -40,33 +41,25 @@ func (s Seed) replace(tx *txn.Tx, old record.Record) (fhir.Response, error) {
 	if old.Version == 0 {
 		return s.create(tx)
 	}
-	if err := s.checkOwner(old.Body); err != nil {
-		return fhir.Response{}, err
-	}
 	oldRegister, _, err := tx.Get(record.Key{Subject: s.Subject(), Table: record.Register})
 	if err != nil {
 		return fhir.Response{}, err
 	}
 
-	// Find the patient that the seed leaves.
-	p := Person{Number: s.number, Version: old.Version, Status: s.status, Before: old, RegisterBefore: oldRegister}
-	changed := everyField
-	if s.fields == 0 {
-		p.tidy = true
-	} else {
-		if s, changed, err = s.onto(old, oldRegister); err != nil {
-			return fhir.Response{}, err
-		}
-		// The values that a forced line replaces may never have been the patient's.
-		p.Now, p.keepsFormer = s.now, !s.forced
+	p := Person{
+		Number: s.number, Version: old.Version, Register: s.register, Status: s.status,
+		Before: old, RegisterBefore: oldRegister, tidy: !s.merged,
 	}
-	p.Register = s.register
+	if s.merged {
+		// The values that a forced line replaces may never have been the patient's.
+		p.Now, p.keepsFormer = s.now, s.fields != 0 && !s.forced
+	}
 	same, err := s.isStored(p)
 	if err != nil {
 		return fhir.Response{}, err
 	}
 	if same {
-		return fhir.Response{Status: 200, Version: p.Version, Body: s.body(p.Version)}, s.remember(tx, p, 0)
+		return fhir.Response{Status: 200, Version: p.Version, Body: s.body(p.Version)}, nil
 	}
 
 	p.Version = max(tx.NextVersion(old.Key, old.Version), s.lastRead(old)+1)
@@ -76,16 +69,19 @@ func (s Seed) replace(tx *txn.Tx, old record.Record) (fhir.Response, error) {
 		return fhir.Response{}, err
 	}
 	tx.BlindWrite(writes...)
-	if s.announce {
-		p.Now = s.now // decides whether a registration has ended
-		if err := p.emitFacts(tx); err != nil {
-			return fhir.Response{}, err
-		}
+	p.Now = s.now // decides whether a registration has ended
+	return fhir.Response{Status: 200, Version: p.Version, Body: p.Body}, s.emitFacts(tx, p)
+}
+
+// emitFacts emits the events for a change that the seed has made, if any are due.
+func (s Seed) emitFacts(tx *txn.Tx, p Person) error {
+	switch {
+	case s.announce:
+		return p.emitFacts(tx)
+	case s.isLine && !s.mixed:
+		return p.emitFactsWith(tx, []byte(fact.FromLoad))
 	}
-	if was, _ := people.AccessStatusOf(old); was.Status != p.Status { // withStatuses has reported any error
-		changed |= statusFields
-	}
-	return fhir.Response{Status: 200, Version: p.Version, Body: p.Body}, s.remember(tx, p, changed)
+	return nil
 }
 
 // create stores the seed as a new patient.
@@ -100,29 +96,7 @@ func (s Seed) create(tx *txn.Tx) (fhir.Response, error) {
 		return fhir.Response{}, err
 	}
 	tx.BlindWrite(writes...)
-	return fhir.Response{Status: 201, Version: p.Version, Body: p.Body}, s.remember(tx, p, everyField)
-}
-
-// isNeedless reports whether the seed has nothing to add to the stored Patient old, because it is an earlier version or
-// a repeat. It returns an error if the seed describes another person.
-func (s Seed) isNeedless(tx *txn.Tx, old record.Record) (bool, error) {
-	if s.earlier && old.Version >= max(s.version, 1) {
-		return true, nil
-	}
-	if !s.guarded || old.Version == 0 {
-		return false, nil
-	}
-	loaded, err := readLoadedLines(tx, s.Subject())
-	if err != nil {
-		return false, err
-	}
-	if loaded.wouldUndo(s, old.Version) {
-		return true, nil
-	}
-	if err := s.checkOwner(old.Body); err != nil { // its reason is the more precise one
-		return false, err
-	}
-	return false, s.checkSamePerson(tx, old, loaded.repaired)
+	return fhir.Response{Status: 201, Version: p.Version, Body: p.Body}, nil
 }
 
 // Put is Load without the response. Use Store for a seed that may merge NHS numbers.

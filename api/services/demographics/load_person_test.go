@@ -67,7 +67,9 @@ func TestLoad(t *testing.T) {
 // TestLoadAsItIs checks that a read returns the loaded resource, including its version.
 func TestLoadAsItIs(t *testing.T) {
 	s := newShelf()
-	const body = `{"resourceType":"Patient","meta":{"versionId":"58"},"id":"9990000018","extension":[{"url":"urn:a","valueDecimal":1.50}],"maritalStatus":{"coding":[null,{"display":"\u00e9"}]}}`
+	const body = `{"resourceType":"Patient","meta":{"versionId":"58"},"id":"9990000018",` +
+		`"identifier":[{"system":"https://fhir.nhs.uk/Id/nhs-number","value":"9990000018"}],` +
+		`"extension":[{"url":"urn:a","valueDecimal":1.50}],"maritalStatus":{"coding":[null,{"display":"\u00e9"}]}}`
 	s.load(t, body)
 	resp, err := demographics.Read(s, access.Caller{Mode: access.HealthcareWorker}, jane)
 	want := strings.NewReplacer(`\u00e9`, "é", "null,", "").Replace(body) // FHIR has no null

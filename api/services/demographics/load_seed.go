@@ -37,14 +37,17 @@ type Seed struct {
 	keepsMerge bool
 	// If set, fields are the only details that the input states. A stored patient keeps the others.
 	fields fieldSet
-	// If set, hash identifies a line, which the patient's record remembers.
-	hash uint64
-	// guarded means that the seed is ignored if it is a repeat, and rejected if it describes another person. forced means
-	// that it is a line without those guards.
-	guarded, forced bool
+	// statement is the encoding of what a line, or a seed with fields, says about its patient.
+	statement []byte
+	// text is the line as it was sent. An import, which meets no hashes of release 0.10, does not keep it.
+	text []byte
+	// isLine means that the seed is a line of a load. forced and mixed are then as in LineOptions.
+	isLine, forced, mixed bool
+	// merged means that the Patient is the result of mergeLine, and has values of the stored one.
+	merged bool
 	// byBackOffice means that the seed is a merge by the back office, which may overrule its earlier decisions.
 	byBackOffice bool
-	// announce makes the load emit events.
+	// announce makes the load send event messages.
 	announce bool
 	// earlier means that the seed is an earlier version, which is ignored if the patient has that version or a later one.
 	earlier bool
@@ -73,13 +76,7 @@ func (s Seed) Subject() record.Subject { return record.Subject(s.number) }
 func ParseSeed(line []byte) (Seed, error) { return ParseSeedAt(line, time.Time{}) }
 
 // ParseSeedAt is like ParseSeed, but moves names, addresses and contact points that have ended by now to the history.
-func ParseSeedAt(line []byte, now time.Time) (Seed, error) {
-	v, err := parseSeedJSON(line)
-	if err != nil {
-		return Seed{}, err
-	}
-	return readSeed(v, now)
-}
+func ParseSeedAt(line []byte, now time.Time) (Seed, error) { return readSeed(line, Seed{now: now}) }
 
 func parseSeedJSON(line []byte) (*fhir.Value, error) {
 	if len(line) > MaxSeedBytes {
@@ -92,9 +89,12 @@ func parseSeedJSON(line []byte) (*fhir.Value, error) {
 	return v, nil
 }
 
-// readSeed validates and normalises a parsed line.
-func readSeed(v *fhir.Value, now time.Time) (Seed, error) {
-	s := Seed{now: now}
+// readSeed parses, validates and normalises a line. s has the time and the options.
+func readSeed(line []byte, s Seed) (Seed, error) {
+	v, err := parseSeedJSON(line)
+	if err != nil {
+		return Seed{}, err
+	}
 	patient, path := v, ""
 	if resource := v.Get("resource"); resource != nil {
 		if err := s.parsePDS(v); err != nil {
@@ -105,8 +105,14 @@ func readSeed(v *fhir.Value, now time.Time) (Seed, error) {
 			path = "resource/"
 		}
 	}
-	err := seedForm{&s, patient, path, now}.readPatient()
-	return s, err
+	if err := (seedForm{&s, patient, path, s.now}).readPatient(); err != nil {
+		return s, err
+	}
+	if s.isLine || s.fields != 0 {
+		statement := s.statementOf(patient)
+		s.statement = statement.append(make([]byte, 0, 96))
+	}
+	return s, nil
 }
 
 // readPatient validates and normalises the Patient.

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"time"
 
+	"vertebra/api/fhir"
 	"vertebra/api/framework/matching"
 	"vertebra/api/framework/people"
 	"vertebra/index"
@@ -120,10 +121,13 @@ func (Index) Compare(r record.Reader, patient record.Record, p matching.Probe) (
 
 // AddIdentity implements matching.Index.
 func (Index) AddIdentity(r record.Reader, patient record.Record, to *matching.Identity) error {
-	d, err := StoredDocument(r, patient, time.UnixMicro(patient.Time))
+	p, err := storedPerson(r, patient, time.UnixMicro(patient.Time))
 	if err != nil {
 		return err
 	}
+	to.Births = append(to.Births, fhir.StringField(patient.Body, "birthDate"))
+	to.Births = append(to.Births, p.Register.History.BirthDate...)
+	d := PersonDocument(p)
 	restricted := documentSecurity(d) != people.Unrestricted
 	for f, v := range d.All() {
 		switch f {

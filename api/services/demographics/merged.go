@@ -109,8 +109,8 @@ func (s Seed) raise(tx *txn.Tx, rec record.Record, stays bool) error {
 			s.noted.death.set(patient, register)
 		}
 	})
-	if err == nil && s.announce && changed {
-		err = p.emitFacts(tx)
+	if err == nil && changed {
+		err = s.emitFacts(tx, p)
 	}
 	if err == nil && !s.byBackOffice {
 		err = noteRaise(tx, rec, version)
@@ -147,8 +147,7 @@ func rewrite(tx *txn.Tx, rec record.Record, version uint64, change func(*fhir.Va
 	return p, err
 }
 
-// Merge is like Load, but also handles a seed that merges its NHS number into another, and guards a line (see
-// [ParseLine]).
+// Merge is like Load, but also handles a seed that merges its NHS number into another.
 //
 // Concurrent merges commit in different shards, and must not form a cycle. A merge therefore commits only if no other
 // merge has passed through its number since it began recording its own chain. In a cycle, each merge would have had to
@@ -161,13 +160,11 @@ func Merge(tx *txn.Tx, s Seed) (fhir.Response, error) {
 	if err != nil {
 		return fhir.Response{}, err
 	}
-	needless, err := s.isNeedless(tx, old)
-	if err != nil {
-		return fhir.Response{}, err
-	}
-	if needless {
-		return fhir.Response{Status: 200, Version: old.Version}, nil
-	}
+	return s.apply(tx, old, Seed.replaceOrMerge)
+}
+
+// replaceOrMerge is like Seed.replace, but first returns the errors that make LoadMerged take its steps in other shards.
+func (s Seed) replaceOrMerge(tx *txn.Tx, old record.Record) (_ fhir.Response, err error) {
 	if _, merged := people.SupersededBy(old); !merged && s.status.State != people.Superseded {
 		return s.replace(tx, old)
 	}

@@ -67,7 +67,7 @@ func (req PatchRequest) Rule(tx *txn.Tx) (fhir.Response, error) {
 	if err != nil {
 		return fhir.Response{}, err
 	}
-	tx.Emit(facts(n, version, before, after, people.Status{}, people.Status{}, req.Now)...)
+	tx.Emit(facts(n, version, before, after, people.Status{}, people.Status{}, req.Now, nil)...)
 	return req.decide(tx, n, rec, after.JSON())
 }
 

@@ -10,6 +10,7 @@ import (
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 	"vertebra/storage/record/prefetch"
 )
@@ -50,7 +51,8 @@ func (s *server) kinds() []service.RecordKind {
 
 // put parses a loaded patient.
 func (s *server) put(put *vertebrav1.PutPerson) (service.LoadSpec, error) {
-	seed, err := ParseLine(put.GetJson(), s.env.Now(), LineOptions{KeepMerge: put.GetKeepMerge(), Force: put.GetForce()})
+	o := LineOptions{KeepMerge: put.GetKeepMerge(), Force: put.GetForce(), Mixed: !s.env.Supports(versions.Release11)}
+	seed, err := ParseLine(put.GetJson(), s.env.Now(), o)
 	if err != nil {
 		return service.LoadSpec{}, err
 	}

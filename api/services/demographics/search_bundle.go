@@ -16,6 +16,8 @@ import (
 type Hit struct {
 	Match  index.Match
 	Record record.Record
+	// temporary means that only a temporary identity of the patient matches, which is no evidence.
+	temporary bool
 }
 
 // Bundle returns the response to the search: the visible hits, or TOO_MANY_MATCHES without any result.

@@ -2,12 +2,15 @@ package demographics
 
 import (
 	"context"
+	"strings"
+	"time"
 
 	"google.golang.org/genproto/googleapis/api/httpbody"
 
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/issues"
 	"vertebra/api/fhir/params"
+	"vertebra/api/framework/matching"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
@@ -46,7 +49,8 @@ func (s *server) SearchPatients(ctx context.Context, r *vertebrav1.SearchPatient
 }
 
 // find runs a search and reads its matches. It omits a match whose record is missing, which can happen when the
-// surviving number is in another shard with its own visible index, and a match by a contact detail that has ended.
+// surviving number is in another shard with its own visible index, a match by a temporary identity, and a match by a
+// contact detail that has ended.
 func (s *server) find(ctx context.Context, c service.Call, search Search) ([]Hit, error) {
 	query := search.Query()
 	found, err := c.Search(ctx, &query)
@@ -56,13 +60,13 @@ func (s *server) find(ctx context.Context, c service.Call, search Search) ([]Hit
 	if found.TooMany {
 		return nil, issues.TooManyMatches()
 	}
-	hits, err := s.hits(ctx, found)
+	hits, err := s.hits(ctx, found, &query, search.birth)
 	if err != nil {
 		return nil, err
 	}
 	current, now := hits[:0], s.env.Now()
 	for _, h := range hits {
-		if h.Record.Version == 0 {
+		if h.Record.Version == 0 || h.temporary {
 			continue
 		}
 		outdated, err := search.IsOutdated(ctx, found.View, h, now)
@@ -76,11 +80,17 @@ func (s *server) find(ctx context.Context, c service.Call, search Search) ([]Hit
 	return current, nil
 }
 
-// hits reads the records of all matches. Local reads are sequential, because they cost less than starting a goroutine.
-func (s *server) hits(ctx context.Context, found service.SearchResult) (hits []Hit, err error) {
+// hits reads the records of all matches of a query for patients who were born in a range. Local reads are sequential,
+// because they cost less than starting a goroutine.
+func (s *server) hits(ctx context.Context, found service.SearchResult, query *index.Query,
+	born dateRange) (hits []Hit, err error) {
 	hits = make([]Hit, len(found.Matches))
 	read := func(ctx context.Context, i int) (err error) {
 		hits[i], err = resolveHit(ctx, found, found.Matches[i])
+		if err != nil {
+			return err
+		}
+		hits[i].temporary, err = hits[i].isTemporary(ctx, found.View, query, born)
 		return err
 	}
 	if found.Remote {
@@ -92,6 +102,31 @@ func (s *server) hits(ctx context.Context, found service.SearchResult) (hits []H
 		}
 	}
 	return hits, nil
+}
+
+// isTemporary reports whether the query has found the patient only through a temporary identity that has been merged.
+func (h Hit) isTemporary(ctx context.Context, view people.ViewFunc, query *index.Query, born dateRange) (bool, error) {
+	if h.Record.Version == 0 {
+		return false, nil
+	}
+	// A temporary identity has another birth date than its survivor, unless that is the 1 January of an estimate.
+	birth := compactDate(fhir.StringField(h.Record.Body, "birthDate"))
+	if birth != "" && born == (dateRange{birth, birth}) && !strings.HasSuffix(birth, "0101") {
+		return false, nil
+	}
+	// Nearly every other hit matches by its own current details, and needs no further read.
+	n := fhir.Number(h.Match.Subject)
+	if _, own := query.Check(PersonDocument(Person{Number: n, Body: h.Record.Body, tidy: true})); own {
+		return false, nil
+	}
+	return matching.FoundOnlyAsTemporary(ctx, view, n, func(r record.Reader, patient record.Record) (bool, error) {
+		d, err := StoredDocument(r, patient, time.UnixMicro(patient.Time))
+		if err != nil {
+			return false, err
+		}
+		_, matches := query.Check(d)
+		return matches, nil
+	})
 }
 
 // resolveHit follows merges from a match to the surviving record, whose bytes outlive the view. It returns a zero Hit if

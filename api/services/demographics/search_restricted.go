@@ -90,7 +90,7 @@ func (s Search) recheck(h Hit, security people.Security) (Hit, bool) {
 		return h, true
 	}
 	match, found := s.Check(currentDocument(h.Record))
-	return Hit{match, h.Record}, found
+	return Hit{Match: match, Record: h.Record}, found
 }
 
 // currentDocument returns the search document of a stored Patient, without the history in its register.

@@ -9,6 +9,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/issues"
+	"vertebra/api/fhir/validate"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/directory"
 	"vertebra/api/framework/people"
@@ -90,7 +91,12 @@ func (s *server) ProcessBirthDetails(ctx context.Context, r *vertebrav1.ProcessB
 		if err != nil {
 			return fhir.Response{}, err
 		}
-		return s.create(ctx, c, newcomer, body.GetData())
+		warning, err := s.checkMotherIsOwner(ctx, newcomer)
+		if err != nil {
+			return fhir.Response{}, err
+		}
+		resp, err := s.create(ctx, c, newcomer, body.GetData())
+		return validate.Warn(resp, warning), err
 	})
 }
 

@@ -123,7 +123,8 @@ func (o *eventContext) describe() bool {
 	case fact.Birth, fact.BirthToMother:
 		return o.describeBirth()
 	}
-	if _, ok := messageType(o.fact.Kind + "-1"); ok && !o.anyPatient(person.restricted) && !o.fact.IsAlert() {
+	onlySignalled := o.fact.IsAlert() || string(o.fact.Detail) == fact.FromLoad
+	if _, ok := messageType(o.fact.Kind + "-1"); ok && !o.anyPatient(person.restricted) && !onlySignalled {
 		o.family = o.fact.Kind
 	}
 	for _, name := range signalTypes(o.fact.Kind) {

@@ -48,11 +48,9 @@ func resultTimer(err error) service.Timer {
 // detailsOf returns the details by which a patient's duplicates are found.
 func detailsOf(patient []byte) matching.Details {
 	fields := people.FieldsOf(patient)
-	p := fields.Demographics()
-	return matching.Details{
-		Names:  []matching.Name{matching.NewName(p.Family, p.Given)},
-		Gender: p.Gender, Birth: p.Birth, Postcode: p.Postcode, BirthOrder: fields.BirthOrder(),
-	}
+	d := matching.StoredDetails(fields.Demographics())
+	d.BirthOrder = fields.BirthOrder()
+	return d
 }
 
 // check updates a patient's possible duplicates, and schedules a check for each one added or removed. It sees

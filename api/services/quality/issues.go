@@ -89,10 +89,11 @@ func assess(p people.Demographics, practice string) (found issues, tooOld day) {
 	if born { // a partial birth date counts as its last possible day
 		tooOld = dayOf(calendar.Birthday(last, 115, calendar.Years).AddDays(1))
 	}
+	unnamed := !p.HasName || isPlaceholder(p.Family) || isPlaceholder(p.FirstGiven())
 	return issues(0).
 		with(noBirthDate, !born || first != last).
 		with(defaultBirthDate, p.Birth == "1900-01-01" || p.Birth == "1901-01-01").
-		with(placeholderName, !p.HasName || isPlaceholder(p.Family) || isPlaceholder(p.FirstGiven())).
+		with(placeholderName, unnamed || matching.StoredDetails(p).HasPhoneticName()).
 		with(noAddress, !p.HasAddress).
 		with(noPostcode, p.HasAddress && strings.TrimSpace(p.Postcode) == "").
 		with(pseudoPostcode, matching.IsPlaceholderPostcode(p.Postcode)).

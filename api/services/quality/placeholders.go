@@ -35,6 +35,14 @@ func backfillPlaceholders(of record.Record) (record.Subject, txn.Func) {
 	}
 }
 
+// backfillPhoneticNames is backfillPlaceholders for the names of the phonetic alphabet.
+func backfillPhoneticNames(of record.Record) (record.Subject, txn.Func) {
+	if !bytes.Contains(of.Body, []byte(`-01-01"`)) || !detailsOf(of.Body).HasPhoneticName() {
+		return "", nil
+	}
+	return backfillPlaceholders(of)
+}
+
 // backfillDuplicates queues a check of each state in which an earlier release listed possible duplicates.
 func backfillDuplicates(of record.Record) (record.Subject, txn.Func) {
 	if !bytes.Contains(of.Body, []byte(`"d":[`)) {

@@ -18,6 +18,7 @@ import (
 	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/cluster/background"
+	"vertebra/cluster/versions"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
@@ -50,6 +51,7 @@ func (c Config) New(env *service.Env) service.Module {
 				{Name: "ended-registrations", Table: record.Demographics, Update: backfillLeaves},
 				{Name: "ended-contacts", Table: record.Demographics, Update: backfillContacts},
 				{Name: "placeholders", Table: record.Demographics, Update: backfillPlaceholders},
+				{Name: "phonetic-names", Since: versions.Release11, Table: record.Demographics, Update: backfillPhoneticNames},
 				{Name: "possible-duplicates", Table: record.Quality, Update: backfillDuplicates},
 			},
 		},

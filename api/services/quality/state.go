@@ -183,8 +183,8 @@ func (s state) write(tx *txn.Tx, now time.Time, emit bool, version uint64) error
 }
 
 // onMutation updates the state in any transaction that writes a Patient. A client's change may emit an event, and is
-// checked for duplicates in the next round, or at once for a new patient. A load, recognised by having no request ID or
-// events, emits nothing and joins its slot's queue.
+// checked for duplicates in the next round, or at once for a new patient. A load, recognised by having no request ID and
+// only a load's events, emits nothing and joins its slot's queue.
 func onMutation(tx *txn.Tx, patients []people.Change, now time.Time) error {
 	if len(patients) == 0 {
 		return onNotDuplicate(tx, now)
@@ -198,7 +198,8 @@ func onMutation(tx *txn.Tx, patients []people.Change, now time.Time) error {
 	if others := ruledOut(tx); others != nil { // as an unmerge does
 		s.dropDuplicates(others, today(now))
 	}
-	loaded := m.Request.IsZero() && len(m.Events) == 0
+	announced := slices.ContainsFunc(m.Events, func(e record.Event) bool { return !fact.IsFromLoad(e) })
+	loaded := m.Request.IsZero() && !announced
 	switch {
 	case old.stored.Version != 0 && s.Identity == old.Identity:
 	case loaded:
@@ -209,7 +210,7 @@ func onMutation(tx *txn.Tx, patients []people.Change, now time.Time) error {
 	if err != nil {
 		return err
 	}
-	s.later = old.stored.Version != 0 && len(m.Events) > 0
+	s.later = old.stored.Version != 0 && announced
 	return s.write(tx, now, !loaded, patient.ID)
 }
 
