@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"vertebra/api"
+	"vertebra/api/fhir"
 	"vertebra/api/fhir/validate"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/txn"
@@ -38,8 +40,10 @@ type productionRig struct {
 
 func newProductionRig(t *testing.T) *productionRig {
 	r := &productionRig{rig: newRig(t, edge.Limits{}), t: t}
+	var drawn atomic.Int64
 	handler := func(who access.Authenticator) http.Handler {
-		h, err := newEdge(t, api.Config{Cluster: r.cluster, Access: who, Random: rand.Reader}).Handler()
+		numbers := func() (fhir.Number, error) { return fhir.Number(nth(1000 + int(drawn.Add(1)))), nil }
+		h, err := newEdge(t, api.Config{Cluster: r.cluster, Access: who, Random: rand.Reader, Numbers: numbers}).Handler()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -84,10 +88,12 @@ func TestARecordWithAnotherPersonsNumberIsRejected(t *testing.T) {
 		at := fmt.Sprintf("entry.%d.resource.", slices.IndexFunc(gjson.Get(body, "entry").Array(), func(e gjson.Result) bool {
 			return e.Get("resource.resourceType").Str == "Patient"
 		}))
-		return withJSON(body, at+"name.0.given", `["`+d.given+`"]`, at+"birthDate", strconv.Quote(d.birth))
+		return withJSON(body, at+"name.0.family", strconv.Quote(d.family), at+"name.0.given", `["`+d.given+`"]`,
+			at+"birthDate", strconv.Quote(d.birth))
 	}
 	vaccination := func(d details) string {
-		return dose(t, d.number, uuid.NewString(), "contained.0.name.0.given", `["`+d.given+`"]`, "contained.0.birthDate", strconv.Quote(d.birth))
+		return dose(t, d.number, uuid.NewString(), "contained.0.name.0.family", strconv.Quote(d.family),
+			"contained.0.name.0.given", `["`+d.given+`"]`, "contained.0.birthDate", strconv.Quote(d.birth))
 	}
 	for _, kind := range []struct {
 		persona, path string
@@ -132,8 +138,96 @@ func TestARecordWithAnotherPersonsNumberIsRejected(t *testing.T) {
 	}
 }
 
+func TestAnotherPersonsResultStaysOutOfAVeryRestrictedRecord(t *testing.T) {
+	t.Parallel()
+	r := newProductionRig(t)
+	r.put(t, winifred.line("V", "", ""))
+	const requester = "requester"
+	get := func(persona, path string) *httptest.ResponseRecorder {
+		caller, _ := access.PersonaCaller(persona)
+		if persona == requester {
+			caller, _ = access.PersonaCaller("app")
+			caller.Organisation = "A83008"
+		}
+		r.tokens[access.TokenID(persona)] = caller
+		return sendTo(r.production, "GET", path, nil, "Authorization", "Bearer "+persona, "X-Request-ID", uuid.NewString())
+	}
+	// send returns what the laboratory and the requester can observe of a result, and a clinician's status for it.
+	send := func(d details, identifier, conclusion string) (observed string, clinicians int) {
+		body := withJSON(resultFor(d), "identifier.value", strconv.Quote(identifier), labReportAt+"conclusion", strconv.Quote(conclusion))
+		resp := r.post(r.production, "app:lab", labPath, body)
+		path := resultPath + gjson.Get(resp.Body.String(), "id").Str
+		observed = fmt.Sprint(resp.Code, resp.Header().Get("ETag"), resp.Header().Get(validate.WarningHeader), get(requester, path).Code)
+		return observed, get("user:clinician", path).Code
+	}
+	expectConclusions := func(persona, want string) {
+		t.Helper()
+		found := get(persona, reportsPath+"?patient:identifier=https://fhir.nhs.uk/Id/nhs-number%7C"+winifred.number)
+		var got []string
+		for _, conclusion := range gjson.Get(found.Body.String(), "entry.#.resource.conclusion").Array() {
+			got = append(got, conclusion.Str)
+		}
+		if slices.Sort(got); strings.Join(got, " ") != want {
+			t.Errorf("%s finds %q, want %s: %.300s", persona, got, want, found.Body)
+		}
+	}
+	boy := winifred.with("given", "Thomas", "birth", "2016-09-30")
+	right, hers := send(winifred, "1", "hers")
+	wrong, his := send(boy, "2", "his")
+	if right != wrong || hers != 200 || his != 404 {
+		t.Errorf("her own result gives %s and %d, and another's %s and %d", right, hers, wrong, his)
+	}
+	send(boy, "1", "replacement")
+	expectConclusions("user:clinician", "hers")
+	expectConclusions(requester, "his replacement")
+	send(winifred, "1", "corrected")
+	expectConclusions("user:clinician", "corrected")
+
+	for i := range 8 {
+		send(boy, fmt.Sprint("guess-", i), "guess")
+	}
+	if _, status := send(winifred, "3", "guessed"); status != 404 {
+		t.Errorf("after ten wrong guesses, a clinician sees the right one: %d", status)
+	}
+}
+
+func TestABirthWithAnotherPersonsNumberIsRejected(t *testing.T) {
+	t.Parallel()
+	r := newProductionRig(t)
+	tara := details{nth(20), "Sugden", "Tara", "female", "1996-07-17", "LS1 6AE"}
+	secret := tara.with("number", nth(21), "given", "Una", "birth", "1993-02-27")
+	r.put(t, tara.plain(), harold.plain(), secret.line("V", "", ""))
+	for i, c := range []struct {
+		mother   details
+		relation string
+		rejected bool
+	}{
+		{tara, tara.number, false},
+		{tara.with("given", "Tilly", "family", "Verity"), tara.number, false},
+		{tara.with("number", nth(99)), nth(99), false},
+		{tara.with("number", secret.number), secret.number, false},
+		{tara.with("number", harold.number), harold.number, true},
+		{tara, harold.number, true},
+	} {
+		identifiers := func(n string) string { return `[{"system":"https://fhir.nhs.uk/Id/nhs-number","value":"` + n + `"}]` }
+		body := func(day string) string {
+			return withJSON(birthNotification(c.mother.number, []string{"Ash", "Birch", "Cedar", "Elm", "Fir", "Oak"}[i], day),
+				"entry.6.resource.identifier", identifiers(c.relation), "entry.7.resource.birthDate", strconv.Quote(c.mother.birth),
+				"entry.7.resource.name", fmt.Sprintf(`[{"family":%q,"given":[%q]}]`, c.mother.family, c.mother.given))
+		}
+		resp := r.post(r.production, "user:clinician", birthPath+ignoreAlikes, body("2024-02-03"))
+		if resp.Code != map[bool]int{true: 400, false: 201}[c.rejected] {
+			t.Errorf("%+v: %d %.300s", c, resp.Code, resp.Body)
+		}
+		resp = r.post(r.sandbox, "user:clinician", birthPath, body("2024-02-04"))
+		if warned := strings.Contains(resp.Header().Get(validate.WarningHeader), "other-person"); warned != c.rejected || resp.Code != 201 {
+			t.Errorf("%+v in the sandbox: %d, warned %t", c, resp.Code, warned)
+		}
+	}
+}
+
 // No result with a nickname, a married name, one wrong detail or missing details is rejected, and nearly all with
-// another person's details are.
+// a relative's details are.
 func TestGeneratedResultsAreRejectedOnlyForAnotherPerson(t *testing.T) {
 	t.Parallel()
 	r, generator, rng := newProductionRig(t), synthetic.New(5), mathrand.New(mathrand.NewPCG(5, 0))
@@ -153,8 +247,10 @@ func TestGeneratedResultsAreRejectedOnlyForAnotherPerson(t *testing.T) {
 		func(d, other *details) { d.birth, d.family = other.birth, other.family },
 		func(d, other *details) { d.given = other.given },
 		func(d, _ *details) { d.gender = map[bool]string{true: "female", false: "male"}[d.gender == "male"] },
-		func(d, _ *details) { d.given, d.birth = "Dolly", "" },
-		func(d, other *details) { d.given, d.birth = "", other.birth },
+		func(d, _ *details) { d.birth = "" },
+		func(d, other *details) { d.birth, d.family = "", other.family },
+		func(d, _ *details) { d.given = "" },
+		func(d, _ *details) { d.given, d.birth = "", "" },
 		func(d, _ *details) { *d = details{number: d.number} },
 	}
 	rejected := 0
@@ -165,14 +261,14 @@ func TestGeneratedResultsAreRejectedOnlyForAnotherPerson(t *testing.T) {
 		if resp := r.post(r.production, "app:lab", labPath, resultFor(d)); resp.Code != 200 {
 			t.Fatalf("%+v for %+v: %d %.300s", d, patients[at], resp.Code, resp.Body)
 		}
-		other.number = d.number
+		other.number, other.family = d.number, patients[at].family // as a relative's
 		if r.post(r.production, "app:lab", labPath, resultFor(other)).Code == 400 {
 			rejected++
 		}
 	}
-	t.Logf("of %d results with another person's details, %d are rejected", count, rejected)
+	t.Logf("of %d results with a relative's details, %d are rejected", count, rejected)
 	if rejected < count*95/100 {
-		t.Errorf("only %d of %d results with another person's details are rejected", rejected, count)
+		t.Errorf("only %d of %d results with a relative's details are rejected", rejected, count)
 	}
 }
 

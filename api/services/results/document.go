@@ -74,6 +74,8 @@ func resourcesOf(bundle *fhir.Value, resourceType string) (found []*fhir.Value) 
 	return found
 }
 
+func (d document) isWithdrawal() bool { return statusOf(d.bundle) == "entered-in-error" }
+
 // subject returns the Patient that the document is about, or nil if it has none, or several that could be meant.
 func (d document) subject() *fhir.Value {
 	reference := resourcesOf(d.bundle, "Composition")[0].Get("subject").Get("reference").Str()

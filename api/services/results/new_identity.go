@@ -28,6 +28,10 @@ func carryResults(ctx context.Context, store service.Store, c *carry.Carrier, fr
 			if err != nil {
 				return nil, err
 			}
+			res, filed := res.inRecord()
+			if !filed {
+				return nil, nil
+			}
 			bundle, err := res.parsedDocument(r, nil)
 			if err != nil {
 				return nil, err

@@ -79,12 +79,14 @@ func (s *server) ReadResult(ctx context.Context, r *vertebrav1.ReadResourceReque
 			if err != nil {
 				return none, err
 			}
-			switch visible, err := s.visibleTo(ctx, c.Caller())(res); {
+			res, visible, err := s.visibleTo(ctx, c.Caller())(res)
+			isPerson := c.Caller().Mode == access.Patient || c.Caller().Mode == access.HealthcareWorker
+			switch {
 			case err != nil:
 				return none, err
 			case p.OtherPatient:
 				return none, rest.OtherPatient()
-			case version == 0 || p.Invalidated || !visible && c.Caller().Mode == access.Patient:
+			case version == 0 || p.Invalidated || !visible && isPerson:
 				return none, rest.NotFound(aliasKind)
 			case !visible:
 				return none, rest.Forbidden("An application may read only the results that its organisation requested")

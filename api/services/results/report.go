@@ -71,13 +71,21 @@ func (s *server) ReportResult(ctx context.Context, r *vertebrav1.CreateResourceR
 		if err != nil {
 			return none, err
 		}
+		c.Audit().AddPatient(record.Subject(d.patient))
+		check := matching.OwnerCheck{Env: s.env, Index: s.index}
+		ownership, err := check.Compare(ctx, d.patient, d.subject())
+		if err != nil {
+			return none, err
+		}
 		var warning string
-		if statusOf(d.bundle) != "entered-in-error" { // a withdrawal repeats the details of a result that was misfiled
-			c.Audit().AddPatient(record.Subject(d.patient))
-			warning, err = matching.OwnerCheck{Env: s.env, Index: s.index}.Check(ctx, d.patient, d.subject())
+		if !d.isWithdrawal() { // a withdrawal repeats the details of a result that was misfiled
+			warning, err = check.Respond(ownership, "The Patient")
 			if err != nil {
 				return none, err
 			}
+		}
+		if s.env.Sandbox { // it files every result
+			ownership = matching.Ownership{}
 		}
 		lineage, err := sender.LineageOf(ctx, s.env.Store.Within(directory.MaxAge), c.Caller(), s.env.Now())
 		if err != nil {
@@ -85,7 +93,7 @@ func (s *server) ReportResult(ctx context.Context, r *vertebrav1.CreateResourceR
 		}
 		request := c.Request().ID(op.Body.Data)
 		resp, err := ordering.Run(ctx, s.env, c, request, func(ch *ordering.Change) (fhir.Response, error) {
-			return s.report(ctx, c, &upload{document: d, change: ch, lineage: lineage}, request)
+			return s.report(ctx, c, &upload{document: d, change: ch, lineage: lineage, ownership: ownership}, request)
 		})
 		return validate.Warn(resp, warning), err
 	})

@@ -61,6 +61,10 @@ type result struct {
 	Report json.RawMessage `json:"report,omitempty"`
 	// AllReports is set if Codes and Report cover every report of the document. Releases before 0.10 describe the first.
 	AllReports bool `json:"allReports,omitempty"`
+	// Withheld means that the version is kept out of the patient's record; see withheld.go. If set, Filed is then the
+	// last version that was not.
+	Withheld bool    `json:"withheld,omitempty"`
+	Filed    *result `json:"filed,omitempty"`
 
 	// logIndex orders the results that were stored at the same time.
 	logIndex uint64
@@ -171,7 +175,7 @@ func (res result) position() string {
 	return fmt.Sprintf("%014x%016x_%s", res.Last.UnixMicro(), res.logIndex, res.ID)
 }
 
-// firstID is the lower bound of the results' IDs. The counter, the links and the fingerprints sort before it.
+// firstID is the lower bound of the results' IDs. The counters, the links and the fingerprints sort before it.
 const firstID = "0"
 
 // eachVisible visits the results under one NHS number that a caller may see.
@@ -184,8 +188,8 @@ func eachVisible(r record.Reader, n fhir.Number, visible visibleFunc, visit func
 		if err != nil {
 			return err
 		}
+		res, shown, err := visible(res)
 		res.logIndex = rec.Index
-		shown, err := visible(res)
 		if err == nil && shown {
 			err = visit(res)
 		}

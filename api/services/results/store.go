@@ -10,6 +10,7 @@ import (
 	"vertebra/api/fhir/validate"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/alias"
+	"vertebra/api/framework/matching"
 	"vertebra/api/framework/ordering"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/rest"
@@ -32,6 +33,8 @@ type upload struct {
 	// If set, change orders the upload among those for the patient's other numbers.
 	change  *ordering.Change
 	lineage sender.Lineage
+	// ownership says whether the document describes the owner of its NHS number.
+	ownership matching.Ownership
 	// matches holds those that place found.
 	matches []*match
 	// legacySenders holds the senders of the legacy results that place examined, by the key of their current document.
@@ -147,6 +150,7 @@ func (u *upload) store(tx *txn.Tx, newID alias.Name, now time.Time) (res result,
 			changed = res.contentChanged()
 		}
 	}
+	res.setWithheld(u.withholds(tx))
 	res.Version = tx.NextVersion(results.Key(tx.Subject(), res.ID), res.Version)
 	res.Last, res.Changed, res.Sender = now, changed, u.lineage.Own
 	res.describe(u.document)

@@ -104,7 +104,9 @@ func (f *fixture) send(from access.Caller, body string) (delivered bool) {
 }
 
 func (f *fixture) visibleTo(mode access.Mode) (all []result) {
-	visible := func(res result) (bool, error) { return res.isVisibleTo(access.Caller{Mode: mode}, f.now), nil }
+	visible := func(res result) (result, bool, error) {
+		return res, res.isVisibleTo(access.Caller{Mode: mode}, f.now), nil
+	}
 	f.check(eachVisible(f.shard, patient, visible, func(res result) error {
 		all = append(all, res)
 		return nil
