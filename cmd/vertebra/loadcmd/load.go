@@ -68,10 +68,10 @@ func LoadCommand(p *cli.Program) *cobra.Command {
 		Long: `Load patients into a running cluster. The file may hold FHIR Patients as NDJSON, Bundles, arrays
 or pretty-printed JSON, or a CSV or TSV table with a header. It may be gzip-compressed.
 
-A FHIR record creates or replaces the patient with its NHS number, and a table's row changes only
-the fields that it has columns for. A record that repeats the last load has no effect. Invalid
-records, and those whose NHS number belongs to another person, are skipped and reported by line.
-To preview how a file will be interpreted, and how many patients it would change:
+A record creates the patient with its NHS number, or changes the fields in which it differs from
+the last record that stated them. A table's row states only the fields that it has columns for.
+Invalid records, and those whose NHS number belongs to another person, are skipped and reported
+by line. To preview how a file will be interpreted, and how many patients it would change:
 
   vertebra load people.csv --dry-run --grpc 127.0.0.1:9090
 
@@ -86,7 +86,7 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 some lines were skipped.`,
 	flags.String("resume", "", "checkpoint file (default FILE.resume, or none for standard input)")
 	flags.String("token", "", "bearer token; prefer VERTEBRA_TOKEN, which does not appear in process lists")
 	flags.Bool("dry-run", false, "validate the file without loading it; with --grpc or credentials, also count the patients that would change")
-	flags.Bool("force", false, "also load records that repeat the last load or describe another person, to repair a wrong load")
+	flags.Bool("force", false, "apply every field of each record, even if it is unchanged or describes another person, to repair a wrong load")
 	addFileFlags(cmd)
 	flags.Int("batch", 256, "records per batch, up to 1000")
 	flags.Int("in-flight", 8, "maximum unacknowledged batches, up to 64")

@@ -9,5 +9,6 @@
 //   - A table is rejected if an unused column may hold a restriction, a death, a merge or an invalid number.
 //   - Files are streamed. A malformed row or resource does not affect the others, provided that its end can be found.
 //   - A table costs a few bytes of memory per row, in order to detect two patients under one NHS number.
+//   - Of several lines for one patient, only the last states each field; see [File.Survey].
 //   - Messages never quote the file's content, except for column names.
 package peoplefile

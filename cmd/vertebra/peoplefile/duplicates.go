@@ -3,8 +3,8 @@ package peoplefile
 import (
 	"fmt"
 	"hash/fnv"
-	"strconv"
 
+	"vertebra/api/fhir"
 	"vertebra/index"
 )
 
@@ -21,14 +21,14 @@ type fingerprint struct {
 // describe another patient. A later row may change anything except the first name and the date of birth: twins differ
 // only in the former, and a parent and child with one name only in the latter.
 func (seen firstRows) check(p *patient, line int64) error {
-	number, _ := strconv.ParseUint(p.ID[:9], 10, 32) // tabular.NHSNumber has validated it
+	number := stemOf(fhir.Number(p.ID))
 	row := fingerprint{line: uint32(line), family: hashOf(p.Name[0].Family), birth: hashOf(p.BirthDate)}
 	if given := p.Name[0].Given; len(given) > 0 {
 		row.given = hashOf(given[0])
 	}
-	first, found := seen[uint32(number)]
+	first, found := seen[number]
 	if !found {
-		seen[uint32(number)] = row
+		seen[number] = row
 		return nil
 	}
 	differ := func(a, b uint32) bool { return a != 0 && b != 0 && a != b }
@@ -43,7 +43,7 @@ func (seen firstRows) check(p *patient, line int64) error {
 		field = "surname"
 	default:
 		if first.given == 0 && row.given != 0 || first.birth == 0 && row.birth != 0 {
-			seen[uint32(number)] = row // compare later rows with the more complete one
+			seen[number] = row // compare later rows with the more complete one
 		}
 		return nil
 	}

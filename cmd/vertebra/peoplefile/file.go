@@ -12,6 +12,7 @@ import (
 	"golang.org/x/text/encoding/htmlindex"
 	"golang.org/x/text/encoding/unicode"
 
+	"vertebra/api/fhir"
 	"vertebra/api/framework/tabular"
 	"vertebra/api/framework/textlines"
 	"vertebra/api/load"
@@ -54,14 +55,19 @@ type File struct {
 	counts skipCounts
 	// table is nil unless the file is a table.
 	table *table
+	// options are those with which the file was opened.
+	options Options
+	// repeats has the outlines of the last lines for each NHS number that has several.
+	repeats map[fhir.Number][]demographics.LineOutline
 }
 
 // sampleBytes is the maximum number of bytes examined to detect the format.
 const sampleBytes = 1 << 18
 
-// Open detects the format of r. It blocks until the first 4 KiB are available, or more for a table.
+// Open detects the format of r. It blocks until the first 4 KiB are available, or more for a table or a file that cannot
+// be read again.
 func Open(r io.Reader, o Options) (*File, error) {
-	f := &File{}
+	f := &File{options: o}
 	if o.TestNumbers {
 		f.Prepare = f.number
 	}
@@ -86,7 +92,13 @@ func Open(r io.Reader, o Options) (*File, error) {
 	f.assumedUTF8 = e == encoding.Nop && !textfile.IsUTF16(start)
 	f.Transformed = packed || !f.assumedUTF8
 	f.Text = bufio.NewReaderSize(textlines.Decode(raw, e), sampleBytes)
-	return f, f.recognise(o)
+	if err := f.recognise(o); err != nil {
+		return f, err
+	}
+	if o.Rereadable {
+		return f, nil
+	}
+	return f, f.surveyStart()
 }
 
 // maxGzipLayers limits nested compression. Each layer needs its own buffers, and a gzip file can decompress to itself.

@@ -86,7 +86,7 @@ func (f *File) recognise(o Options) error {
 	case hasComment(text) && hasLine(text): // the comment is reported as an invalid line
 		f.Format = "NDJSON"
 		return nil
-	case hasComment(text):
+	case hasComment(text) && isJSONBelowComments(text): // a table's comments are titles
 		return &KindError{"text that starts with a comment", "remove the lines above the people that begin with # or //"}
 	case text[0] == '[' || text[0] == '{' || text[0] == '"' && isNumberLine(text) || text[0] == recordSeparator:
 		return f.recogniseJSON(text, o)
@@ -95,6 +95,16 @@ func (f *File) recognise(o Options) error {
 }
 
 func hasComment(text []byte) bool { return text[0] == '#' || bytes.HasPrefix(text, []byte("//")) }
+
+// isJSONBelowComments reports whether the first line that is not a comment begins an object or a list.
+func isJSONBelowComments(text []byte) bool {
+	for line := range bytes.Lines(text) {
+		if line = bytes.TrimSpace(line); len(line) > 0 && !hasComment(line) {
+			return line[0] == '[' || line[0] == '{'
+		}
+	}
+	return false
+}
 
 // isNumberLine distinguishes a line with only a quoted NHS number, for which a sandbox generates a patient, from a
 // quoted table header or a quoted "sep=;".

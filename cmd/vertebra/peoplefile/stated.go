@@ -41,7 +41,7 @@ func (h header) stated() (fields []statedField) {
 	}
 	// The lines of a stored address have no labels, so a table can replace them only from the first.
 	switch {
-	case h.hasAny(tabular.FieldAddress), h.hasStreet() && h.hasTown():
+	case h.hasStreet() && h.hasTown():
 		fields = append(fields, statedField{demographics.FieldAddress, "address"})
 	case h.hasStreet():
 		fields = append(fields, statedField{demographics.FieldStreet, "first lines of the address"})
@@ -58,10 +58,8 @@ func (h header) hasStreet() bool {
 	return h.hasAny(tabular.FieldAddress, tabular.FieldLine1, tabular.FieldStreet)
 }
 
-// hasTown reports whether the table has the end of an address.
-func (h header) hasTown() bool {
-	return h.hasAny(tabular.FieldTown, tabular.FieldLine2, tabular.FieldLine3, tabular.FieldLine4, tabular.FieldLine5)
-}
+// hasTown reports whether the table has the end of an address. Any earlier line may still be a part of the street.
+func (h header) hasTown() bool { return h.hasAny(tabular.FieldTown, tabular.FieldLine5) }
 
 // declareFields makes the table's records name the fields that they state.
 func (f *File) declareFields(h header) error {

@@ -27,8 +27,6 @@ type table struct {
 	renamed map[string]string
 	rows    *tabular.Reader
 	shape   *tabular.Shape
-	// options are those with which the file was opened.
-	options Options
 	dates   dateNumbers
 	seen    firstRows
 	// harmless has values that suggest no status.
@@ -48,7 +46,7 @@ func (f *File) openTable(o Options) error {
 	if err := checkUTF8(bytes.NewReader(sample)); err != nil {
 		return err
 	}
-	t := &table{file: f, order: o.Dates, options: o, seen: firstRows{}, dates: dateNumbers{map[field]bool{}, map[field]int64{}}}
+	t := &table{file: f, order: o.Dates, seen: firstRows{}, dates: dateNumbers{map[field]bool{}, map[field]int64{}}}
 	rows, isTable := tabular.NewReader(bytes.NewReader(sample)), false
 	if t.comma, isTable = rows.Separator(); !isTable {
 		return &KindError{"text, but neither JSON nor a table", "ask for the people as FHIR JSON or CSV"}
@@ -71,7 +69,7 @@ func (f *File) openTable(o Options) error {
 		}
 	}
 	t.harmless = map[string]bool{}
-	if err := t.survey(bytes.NewReader(sample)); err != nil {
+	if err := t.survey(bytes.NewReader(sample), &numberCounts{}); err != nil {
 		return err
 	}
 	if hasMore && !o.Rereadable {
@@ -89,21 +87,8 @@ func (f *File) openTable(o Options) error {
 	return f.declareFields(t.header)
 }
 
-// Survey reads a table a second time, from its beginning, to find six-digit dates and unused statuses beyond the part
-// that Open has seen. Call it before reading any rows. It does nothing for other kinds of file.
-func (f *File) Survey(r io.Reader) error {
-	if f.table == nil {
-		return nil
-	}
-	again, err := Open(r, f.table.options)
-	if err != nil {
-		return err
-	}
-	return f.table.survey(again.Text)
-}
-
-// survey records the six-digit dates of all rows, and checks their unused columns.
-func (t *table) survey(text io.Reader) error {
+// survey records the six-digit dates and the NHS numbers of all rows, and checks their unused columns.
+func (t *table) survey(text io.Reader, numbers *numberCounts) error {
 	for rows := tabular.NewReader(text); ; {
 		row, err := rows.Next()
 		if errors.Is(err, io.EOF) {
@@ -116,6 +101,9 @@ func (t *table) survey(text io.Reader) error {
 			continue
 		}
 		t.dates.observe(t.header, row)
+		if n, err := tabular.NHSNumber(t.header.cell(row.Cells, tabular.FieldNumber)); err == nil {
+			numbers.add(n)
+		}
 		if err := t.checkStatuses(row); err != nil {
 			return err
 		}
@@ -143,7 +131,10 @@ func (t *table) findHeader(rows *tabular.Reader) error {
 		if err != nil {
 			return err
 		}
-		if h, named := headerOf(row, t.renamed); named > 1 {
+		h, named := headerOf(row, t.renamed)
+		// A comment may name some columns, but a header may also begin with a column "#".
+		isComment := named > 1 && strings.HasPrefix(row.Cells[0], "#") && !h.hasAny(tabular.FieldNumber)
+		if named > 1 && !isComment {
 			t.header = h
 			// Reject missing and duplicate columns. Without a surname and a date of birth, a row with a wrong NHS number
 			// would change another patient unnoticed.
