@@ -45,8 +45,9 @@ func (s *State) Files() *Store { return s.files }
 // listedSince returns the time from which a certificate itself is revoked or suspended, or the zero time.
 func (s *State) listedSince(c *x509.Certificate) time.Time {
 	name := nameOf(c)
-	remembered := earliest(s.memory.Since(name), s.memory.Suspension(name).invalidFrom(c))
-	return earliest(s.files.suspended[name].invalidFrom(c), remembered)
+	final := s.memory.Since(name)
+	suspended := earliest(s.files.suspended[name].invalidFrom(c, final), s.memory.Suspension(name).invalidFrom(c, final))
+	return earliest(final, suspended)
 }
 
 // isRevoked reports whether a revocation of a certificate or of its CAs applies at a time.

@@ -230,7 +230,7 @@ func (s *Store) WithoutRevocations() *Store {
 // listedSince returns the time from which the lists revoke or suspend a certificate itself, or the zero time.
 func (s *Store) listedSince(c *x509.Certificate) time.Time {
 	name := nameOf(c)
-	return earliest(s.revoked[name], s.suspended[name].invalidFrom(c))
+	return earliest(s.revoked[name], s.suspended[name].invalidFrom(c, time.Time{}))
 }
 
 // Revokes reports whether a member of a connection's verified chain is in a CRL, whatever the entry's date, or is a CA

@@ -117,6 +117,25 @@ func TestHistoryRejectsFilesThatGoBack(t *testing.T) {
 	}
 }
 
+// Nodes store their suspensions in any order, and more than once.
+func TestSuspensionsMergeInAnyOrder(t *testing.T) {
+	all := []trust.Suspension{{}}
+	for n := range int64(2 * 2 * 3 * 3) {
+		s := trust.Suspension{Since: n % 2, Series: trust.Series{SignerSince: n / 2 % 2}, Listed: trust.Edition{Issued: 1 + n/4%3}}
+		if later := n / 12; later > 0 {
+			s.Lifted.Issued = s.Listed.Issued + later
+		}
+		all = append(all, s)
+	}
+	for _, a := range all {
+		for _, b := range all {
+			if merged := a.Merge(b); merged != b.Merge(a) || merged != merged.Merge(merged) || merged != merged.Merge(b) {
+				t.Fatalf("%+v and %+v give %+v", a, b, merged)
+			}
+		}
+	}
+}
+
 // No distribution point, in a list or in a card, makes the judgement panic or hides an entry.
 func FuzzDistributionPoints(f *testing.F) {
 	ca := caForm("Cards").IssuedBy(nil)

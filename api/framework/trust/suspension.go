@@ -57,12 +57,15 @@ type Suspension struct {
 // IsOpen reports whether there is a suspension, and no list has lifted it.
 func (s Suspension) IsOpen() bool { return s != Suspension{} && s.Lifted == Edition{} }
 
-// invalidFrom returns the time from which the suspension invalidates the signatures of its certificate, or zero.
-func (s Suspension) invalidFrom(c *x509.Certificate) time.Time {
+// invalidFrom returns the time from which the suspension invalidates the signatures of its certificate, or zero. final is
+// the time of the certificate's final revocation, or zero.
+func (s Suspension) invalidFrom(c *x509.Certificate, final time.Time) time.Time {
 	if s == (Suspension{}) {
 		return time.Time{}
 	}
-	if !s.IsOpen() && s.Lifted.Issued <= c.NotAfter.Unix() {
+	// An entry that goes because the certificate has expired or has been revoked does not make it sound again.
+	wasRevoked := !final.IsZero() && final.Unix() <= s.Lifted.Issued
+	if !s.IsOpen() && s.Lifted.Issued <= c.NotAfter.Unix() && !wasRevoked {
 		return time.Time{}
 	}
 	if s.Since == 0 {
@@ -74,13 +77,16 @@ func (s Suspension) invalidFrom(c *x509.Certificate) time.Time {
 // Merge combines what two nodes know about one certificate. It is commutative and idempotent. The later listing counts,
 // and the earliest list after it lifts it.
 func (s Suspension) Merge(other Suspension) Suspension {
-	merged := slices.MaxFunc([]Suspension{s, other}, func(a, b Suspension) int {
-		return cmp.Or(a.Listed.compare(b.Listed), cmp.Compare(b.Since, a.Since), a.Series.compare(b.Series))
-	})
-	merged.Lifted = Edition{}
-	merged.liftBy(s.Lifted)
-	merged.liftBy(other.Lifted)
-	return merged
+	earlier, later := s, other
+	if cmp.Or(s.Listed.compare(other.Listed), s.Series.compare(other.Series)) > 0 {
+		earlier, later = other, s
+	}
+	// Unless a list between the two has lacked the entry, they are one suspension, whose date the CA may have changed.
+	if earlier.IsOpen() || earlier.Lifted.compare(later.Listed) > 0 {
+		later.Since = min(later.Since, earlier.Since)
+	}
+	later.liftBy(earlier.Lifted)
+	return later
 }
 
 // liftBy records that a list lacks the entry, unless that list precedes the listing or follows another such list.
@@ -101,9 +107,12 @@ func (s Series) compare(other Series) int {
 // kept so far, and listed is the certificate's element of [Store.Suspensions]. Either may be zero.
 func (s *Store) Follow(remembered, listed Suspension) Suspension {
 	if listed.IsOpen() {
-		isUnchanged := remembered.IsOpen() && remembered.Series == listed.Series && remembered.Since == listed.Since
+		isUnchanged := remembered.IsOpen() && remembered.Series == listed.Series && remembered.Since <= listed.Since
 		if isUnchanged {
 			return remembered // otherwise every new list would rewrite all suspensions
+		}
+		if listed.Listed.compare(remembered.Listed) < 0 {
+			return remembered // the store is out of date, and may have a suspension that has ended
 		}
 		return remembered.Merge(listed)
 	}
