@@ -189,8 +189,8 @@ func (s *server) begin(ctx context.Context, c call, body []byte, o order, group 
 		}
 	}
 	if err == nil && !again {
+		c.Audit().SetReason(o.auditReason(j.ID)) // before the change, so that its receipt has the reason too
 		err = s.env.Store.Update(ctx, registerKey.Subject, func(tx *txn.Tx) error { return j.create(tx, o, s.env.Now()) })
-		c.Audit().SetReason(o.auditReason(j.ID))
 	}
 	if issue := (*fhir.Issue)(nil); errors.As(err, &issue) && issue.Status == 429 {
 		c.Response().SetHeader("Retry-After", "10")

@@ -200,7 +200,7 @@ func (n *creation) acquire(ctx context.Context, keys []record.Key, take txn.Func
 
 // updateClaims runs a transaction that reads only the keys. Their subject may have thousands of other reservations.
 func (n *creation) updateClaims(ctx context.Context, keys []record.Key, fn txn.Func) error {
-	return n.env.Store.Update(prefetch.With(ctx, &prefetch.Hint{Keys: keys}), keys[0].Subject, fn)
+	return n.env.Store.Update(prefetch.With(service.Preparing(ctx), &prefetch.Hint{Keys: keys}), keys[0].Subject, fn)
 }
 
 // unique returns an error if the patient may already exist. The search is always linearizable.
