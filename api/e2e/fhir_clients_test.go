@@ -346,19 +346,25 @@ func TestCountLimitsASearch(t *testing.T) {
 	r := newFormsRig(t)
 	(&rig{cluster: r.cluster, edge: r.edge}).put(t, patientWithLocation(unknownOne, "U", "Other"))
 	const twins, one = "family=Other&birthdate=1984-03-02&", "family=Quincey&birthdate=1984-03-02&"
-	for _, c := range []struct{ as, query, want string }{
-		{"worker", twins + "_count=2", `"total":2`},
-		{"worker", twins + "_count=1000", `"total":2`},
-		{"worker", twins + "_count=1", "TOO_MANY_MATCHES"},
-		{"worker", twins + "_count=1&_max-results=2", "TOO_MANY_MATCHES"},
-		{"worker", twins + "_count=2&_max-results=1", "TOO_MANY_MATCHES"},
-		{"application", twins + "_count=2", "TOO_MANY_MATCHES"},
-		{"application", one + "_count=20", `"total":1`},
-		{"worker", one + "_count=0", "INVALID_VALUE"},
-		{"worker", byNumber(self) + "&_count=x", "INVALID_VALUE"},
-		{"worker", byNumber(self) + "&_count=1&_count=2", "INVALID_VALUE"},
+	for _, c := range []struct {
+		as, query string
+		status    int
+		want      string
+	}{
+		{"worker", twins + "_count=2", 200, `"total":2`},
+		{"worker", twins + "_count=1000", 200, `"total":2`},
+		{"worker", twins + "_max-results=1", 200, "TOO_MANY_MATCHES"},
+		{"worker", twins + "_count=1", 422, "TOO_MANY_MATCHES"},
+		{"worker", twins + "_count=1&_max-results=2", 422, "TOO_MANY_MATCHES"},
+		{"worker", twins + "_count=2&_max-results=1", 422, "TOO_MANY_MATCHES"},
+		{"application", twins + "_count=2", 422, "TOO_MANY_MATCHES"},
+		{"application", one + "_count=20", 200, `"total":1`},
+		{"worker", one + "_count=0", 400, "INVALID_VALUE"},
+		{"worker", byNumber(self) + "&_count=x", 400, "INVALID_VALUE"},
+		{"worker", byNumber(self) + "&_count=1&_count=2", 400, "INVALID_VALUE"},
 	} {
-		if got := r.send(t, c.as, "GET", pds+"/Patient?"+c.query, ""); !strings.Contains(got.body, c.want) {
+		got := r.send(t, c.as, "GET", pds+"/Patient?"+c.query, "")
+		if got.status != c.status || !strings.Contains(got.body, c.want) {
 			t.Errorf("%+v: %v", c, got)
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
-	"vertebra/api/fhir/issues"
 	"vertebra/api/framework/people"
 	"vertebra/index"
 	"vertebra/storage/record"
@@ -27,7 +26,7 @@ func (s Search) Bundle(hits []Hit, links string, now time.Time) (fhir.Response, 
 		return fhir.Response{}, err
 	}
 	if shown = ranked(shown); len(shown) > s.limit {
-		return fhir.Response{}, issues.TooManyMatches()
+		return fhir.Response{}, s.tooMany()
 	}
 	return s.searchset(shown, links, now)
 }

@@ -8,7 +8,6 @@ import (
 	"google.golang.org/genproto/googleapis/api/httpbody"
 
 	"vertebra/api/fhir"
-	"vertebra/api/fhir/issues"
 	"vertebra/api/fhir/params"
 	"vertebra/api/framework/matching"
 	"vertebra/api/framework/people"
@@ -54,11 +53,11 @@ func (s *server) SearchPatients(ctx context.Context, r *vertebrav1.SearchPatient
 func (s *server) find(ctx context.Context, c service.Call, search Search) ([]Hit, error) {
 	query := search.Query()
 	found, err := c.Search(ctx, &query)
+	if found.TooMany { // a search that is too broad to run also has an error
+		return nil, search.tooMany()
+	}
 	if err != nil {
 		return nil, err
-	}
-	if found.TooMany {
-		return nil, issues.TooManyMatches()
 	}
 	hits, err := s.hits(ctx, found, &query, search.birth)
 	if err != nil {

@@ -69,6 +69,8 @@ type Search struct {
 
 	fuzzy, exact, history bool
 	limit                 int
+	// counted is set if the search has _count, and so comes from a general FHIR client.
+	counted bool
 }
 
 // ParseSearch authorises the caller and parses the search parameters. It returns the first error in the public API's
@@ -195,8 +197,19 @@ func (s *Search) parseSwitches(p queryValues) (err error) {
 		return issues.InvalidValue(p.first(paramMaxResults), paramMaxResults).
 			WithDetail(fmt.Sprintf("%s must be a number from 1 to %d", paramMaxResults, MaxResults))
 	}
+	s.counted = len(p.values[paramCount]) > 0
 	s.limit, err = limitByCount(s.limit, p.values[paramCount])
 	return err
+}
+
+// tooMany returns the issue for a search with more matches than it may return or examine. The national API gives that
+// the status 200, which a general FHIR library takes for no match. Only such a library sends _count, and gets an error.
+func (s Search) tooMany() error {
+	issue := issues.TooManyMatches()
+	if s.counted {
+		issue.Status, issue.Severity = 422, "error"
+	}
+	return issue
 }
 
 // limitByCount returns the smaller of limit and the value of _count, if there is one.

@@ -73,7 +73,8 @@ test('_count never picks one of twins', async () => {
   const find = (family, _count) => search({ family, birthdate: '1980-02-03', _count });
   assert.deepEqual(idsIn(await find('Quillby', 1)), [PATIENT]);
   assert.deepEqual(idsIn(await find('Twining', 100)).sort(), TWINS);
-  assert.equal((await find('Twining', 1)).issue[0].details.coding[0].code, 'TOO_MANY_MATCHES');
+  await assert.rejects(find('Twining', 1), ({ response }) =>
+    response.status === 422 && response.data.issue[0].details.coding[0].code === 'TOO_MANY_MATCHES');
   for (const found of [await find('Rider', 1), await search({ identifier: `${NHS_NUMBER}|${RESTRICTED}`, _count: 1 })]) {
     assert.deepEqual(idsIn(found), [RESTRICTED]);
     assert.equal(found.entry[0].resource.address, undefined);
