@@ -17,7 +17,7 @@ import (
 )
 
 // The guide's program follows two patients through a new pointer, a merge, a restriction, an unmerge, lost signals and
-// an invalidation.
+// an invalidation. One of them then gains pointers under a number that the program does not follow.
 func TestGuideKeepsALocalCopyInStep(t *testing.T) {
 	t.Parallel()
 	node := startProcess(t, builtBinary(t), "dev", "--patients", "10", "--nodes", "1")
@@ -39,7 +39,7 @@ func TestGuideKeepsALocalCopyInStep(t *testing.T) {
 	as := func(persona string) string {
 		return gjson.Get(post("", "/sandbox/v1/token", `{"persona":"`+persona+`"}`), "access_token").Str
 	}
-	const megan, stephen = "9993997404", "9994395831"
+	const megan, stephen, duplicate = "9993997404", "9994395831", "9993598976"
 	number := func(name, n string) string {
 		return fmt.Sprintf(`{"name":"%s-identifier","valueIdentifier":{"system":"https://fhir.nhs.uk/Id/nhs-number","value":%q}}`, name, n)
 	}
@@ -92,4 +92,15 @@ func TestGuideKeepsALocalCopyInStep(t *testing.T) {
 	await("recover", shown(megan, true, 0), shown(stephen, true, 0))
 	office("invalidate", number("patient", megan))
 	await("collect", "invalid", shown(stephen, true, 0))
+
+	office("restrict", number("patient", stephen), `{"name":"confidentiality","valueCode":"U"}`)
+	await("collect", "invalid", shown(stephen, false, 0))
+	publish := func() {
+		post(as("app"), "/record-locator/producer/FHIR/R4/DocumentReference", strings.ReplaceAll(pointer, megan, duplicate))
+	}
+	publish()
+	office("merge", number("source-patient", duplicate), number("target-patient", stephen))
+	await("collect", "invalid", shown(stephen, false, 1))
+	publish()
+	await("collect", "invalid", shown(stephen, false, 2))
 }
