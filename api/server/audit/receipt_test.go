@@ -25,6 +25,7 @@ func FuzzReceipt(f *testing.F) {
 		}
 		want := audit.Entry{
 			Time: 1, Changes: true, User: text, Request: text, Subjects: []record.Subject{"9000000009", record.Subject(text)},
+			Change: uint64(len(text)%2) * 0x0102030405060708, // 0.10 wrote no number
 		}
 		receipt := audit.NewReceipt(log, &want, want.Subjects)
 		got, found, err := audit.ParseReceipt(receipt, log)
