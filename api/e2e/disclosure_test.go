@@ -224,7 +224,7 @@ func newDisclosureWorld(t *testing.T, code, number string, elsewhere *strings.Re
 	scopes := []string{"eps:prescribing", "eps:dispensing", "mns:subscribe", "events:create:gpreg-*", "patient/Subscription.*", "patient/x.write", "cpis:local-authority",
 		"deid:pseudonymise:dars-0001", "deid:reidentify:dars-0001", access.LoadScope, "proxies:grant",
 		"implants:record", "pathology:report", "identity:merge", "identity:unmerge", "identity:restrict", "identity:invalidate",
-		"identity:new-identity", "identity:not-duplicate", "identity:review", "identity:link",
+		"identity:new-identity", "identity:not-duplicate", "identity:unlink", "identity:review", "identity:link",
 		"imms:*.CRUDS", "deaths:register", "recall:read", "record:search", access.ApplicationScope("booking-and-referral")}
 	w.callers = map[string]access.Caller{"worker": callerOf(access.HealthcareWorker, scopes...), "application": callerOf(access.Application, scopes...),
 		"privileged": callerOf(access.PrivilegedApplication, scopes...), "patient": callerOf(access.Patient, scopes...), "stranger": callerOf(access.Patient, scopes...)}

@@ -78,6 +78,13 @@ func TestInterruptedIdentityOperationsCompleteOnce(t *testing.T) {
 				}
 			}
 		},
+		"unlink": func(s *spine, a, b string) (string, func(gjson.Result)) {
+			s.relate(a, "mother", namingPatient(b))
+			return numberArg("patient", a) + "," + numberArg("other-patient", b), func(gjson.Result) {
+				s.expectRelated(a, "")
+				once(s, fact.RecordChange, a)
+			}
+		},
 		"new-identity": func(s *spine, a, _ string) (string, func(gjson.Result)) {
 			implant(s, a)
 			return adoptionArgs(a), func(result gjson.Result) {

@@ -77,6 +77,7 @@ func identitySamples() (all []sample) {
 		{"InvalidatePatient", "invalidate", "invalidate"}, {"GiveNewIdentity", "new-identity", "new-identity"},
 		{"MarkNotDuplicate", "not-duplicate", "not-duplicate"}, {"ListReviewItems", "review-list", "review"},
 		{"ReviewItems", "review", "review"}, {"FindIdentityLink", "identity-link", "link"},
+		{"UnlinkPatient", "unlink", "unlink"},
 	} {
 		all = append(all, sample{table: "identity", operation: o[0], method: "POST", path: identityPath + "/Patient/$" + o[1],
 			body: "{}", who: "W", scopes: "identity:" + o[2]})
@@ -132,6 +133,9 @@ func identityRequests() map[string]func(*disclosureRig) disclosureRequest {
 		"Identity/GiveNewIdentity": func(w *disclosureRig) disclosureRequest { return post("new-identity", adoptionArgs(twin(w)))(w) },
 		"Identity/MarkNotDuplicate": func(w *disclosureRig) disclosureRequest {
 			return post("not-duplicate", patient, numberArg("other-patient", twin(w)))(w)
+		},
+		"Identity/UnlinkPatient": func(w *disclosureRig) disclosureRequest {
+			return post("unlink", numberArg("patient", w.child), numberArg("other-patient", "NUMBER"), previewArg)(w)
 		},
 		"Identity/InvalidatePatient": post("invalidate", patient, previewArg),
 		"Identity/ListReviewItems":   post("review-list", patient),

@@ -61,8 +61,8 @@ func TestEveryFHIRServiceHasAValidCapabilityStatement(t *testing.T) {
 			"system $ers.searchHealthcareServicesForPatient $ers.createReferral $ers.fetchworklist $ers.acceptReferral " +
 			"$ers.rejectReferral $ers.cancelReferral",
 		"/register-with-a-gp-surgery/FHIR/R4": "Task create read update search-type",
-		"/identity/FHIR/R4": "Patient $merge $unmerge $restrict $invalidate $new-identity $not-duplicate $review-list $review " +
-			"$identity-link",
+		"/identity/FHIR/R4": "Patient $merge $unmerge $restrict $invalidate $new-identity $not-duplicate $unlink " +
+			"$review-list $review $identity-link",
 		"/directory-of-services/FHIR/R4":          "HealthcareService read search-type $set-capacity",
 		"/implant-registry/FHIR/R4":               "DeviceUseStatement create read update search-type",
 		"/pathology-laboratory-reporting/FHIR/R4": "Bundle create",
