@@ -70,6 +70,13 @@ func operatorRequests(w *disclosureRig) map[string]string {
 		"POST /admin/v1/events/resend":      `{"id":"0"}`,
 		"POST /admin/v1/events/replay":      `{"mailbox":"MAILBOX","since":"2026-11-20T11:00:00Z"}`,
 
+		"PATCH /admin/v1/mailboxes":     `{"mailbox_id":"OTHER","strict":true}`,
+		"PATCH /admin/v1/limits":        `{"of":"each","to":{"spike":30000}}`,
+		"PATCH /admin/v1/permissions":   `{"appId":"app","odsCode":"A83008","permissions":[]}`,
+		"PATCH /admin/v1/issuers":       `{"issuer":"https://example.org","audiences":[]}`,
+		"PATCH /admin/v1/organisations": `{"ods":"RR8","name":"A trust"}`,
+		"PATCH /admin/v1/events/area":   `{"postcode":"LS2","ccg":"15F"}`,
+
 		"POST /admin/v1/events/discard":      `{"id":"0"}`,
 		"GET /admin/v1/events/subscriptions": "",
 		"POST /admin/v1/events/unsubscribe":  `{"id":"` + spareSubscription + `"}`,
@@ -163,7 +170,7 @@ func (w *disclosureRig) askOperators(check func(what, resp string), good func(st
 			continue
 		}
 		method, path, _ := strings.Cut(call, " ")
-		if method != http.MethodPost {
+		if method != http.MethodPost && method != http.MethodPatch {
 			path, text = path+"?"+text, ""
 		}
 		resp := sendAdmin(w.edge, method, path, text, "Authorization", "Bearer auditor")

@@ -32,7 +32,7 @@ func TestAccessCommands(t *testing.T) {
 		status   int
 		wantText string // a pattern
 	}{
-		{"access permission behind-gateway RR8 --flag allow-all-pointer-types", 0, `^$`},
+		{"access permission behind-gateway RR8 --flag allow-all-pointer-types", 0, `^\{`},
 		{"access org add A83008", 0, ``},
 		{"access app my-system --scope vertebra:lod", cli.ExitUsage, `no scope "vertebra:lod"; the nearest: vertebra:load`},
 		{"access app my-system --scope summary-care-record", cli.ExitUsage, `nearest: urn:nhsd:apim:app:level3:summary-care-record`},
@@ -47,7 +47,7 @@ func TestAccessCommands(t *testing.T) {
 		{"access permission my-system a83008", cli.ExitUsage, `nearest: A83008`},
 		{"access permission my-system A83008 --type 736253002", cli.ExitUsage, `nearest: http://snomed.info/sct\|736253002`},
 		{"access permission my-system A83008 --flag allow-all-pointers", cli.ExitUsage, `nearest: allow-all-pointer-types`},
-		{"access permission my-system A83008.001 --type http://snomed.info/sct|736253002", 0, `^$`},
+		{"access permission my-system A83008.001 --type http://snomed.info/sct|736253002", 0, `^\{`},
 		{"access limit application my-sistem --spike 5", cli.ExitUsage, `nearest: my-system`},
 		{"access limit application another --spike 5", 0, `warning: there is no application "another"`},
 		{"access key new my-sistem DIR/key", cli.ExitFailed, `nearest: my-system`},

@@ -24,7 +24,7 @@ func TestFlagsAreDecimal(t *testing.T) {
 // Usage errors name the flag instead of exposing a library's error.
 func TestUsageErrorNamesFlag(t *testing.T) {
 	for want, args := range map[string][]string{
-		`required flag(s) "ods" not set`:  {"mailbox", "add", "X26ABC1"},
+		"the first line must be the pass": {"mailbox", "add", "X26ABC1", "--secrets", "-"},
 		"--since: is not a time such as ": {"events", "replay", "--mailbox", "X26ABC1", "--since", "2026-11-20"},
 	} {
 		p := newTestProgram()

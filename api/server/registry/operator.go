@@ -44,8 +44,8 @@ func (r Registry) Operate() []service.AdminCall {
 		{Pattern: "DELETE " + organisations, Handle: deleteHandler("ods", r.removeOrganisation)},
 		{Pattern: "GET /admin/v1/registrations", Handle: r.list},
 	}
-	return slices.Concat(calls, service.RegistrationCalls(issuers, 0, r.registerIssuer),
-		service.RegistrationCalls(organisations, 0, r.registerOrganisation), r.overrideCalls())
+	return slices.Concat(service.RegistrationCalls(issuers, 0, r.registerIssuer),
+		service.RegistrationCalls(organisations, 0, r.registerOrganisation), calls, r.overrideCalls())
 }
 
 // deleteHandler returns a handler that removes the registration named by a query parameter.

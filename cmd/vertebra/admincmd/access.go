@@ -74,7 +74,7 @@ func accessKeyCommand(o *adminapi.Operator) *cobra.Command {
 			}
 			return change(ctx, access.ClientChange{APIKey: args[0], AddKeys: keys})
 		}),
-		cli.Command("remove API-KEY KID", "Remove a key, so that the application can no longer sign in with it", cobra.ExactArgs(2), func(ctx context.Context, args []string) error {
+		cli.Command("remove API-KEY KID", "Remove a key, and end the access tokens that it has obtained", cobra.ExactArgs(2), func(ctx context.Context, args []string) error {
 			return change(ctx, access.ClientChange{APIKey: args[0], RemoveKeys: []string{args[1]}})
 		}))
 }

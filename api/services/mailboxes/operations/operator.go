@@ -30,7 +30,6 @@ func (s *Server) adminCalls() []service.AdminCall {
 // register stores a mailbox, and returns its registration without the secrets.
 func (s *Server) register(ctx context.Context, change service.Registration[mailboxes.Mailbox]) (any, error) {
 	id := change.Sent.ID
-	service.AdminAudit(ctx).SetTarget(id)
 	var m mailboxes.Mailbox
 	err := s.env.Store.Update(ctx, mailboxes.RegistrySubject(id), func(tx *txn.Tx) error {
 		stored, _, err := mailboxes.Find(tx, id)
@@ -48,7 +47,6 @@ func (s *Server) register(ctx context.Context, change service.Registration[mailb
 
 func (s *Server) remove(ctx context.Context, query url.Values, _ io.Reader) (any, error) {
 	id := query.Get("id")
-	service.AdminAudit(ctx).SetTarget(id)
 	err := s.env.Store.Update(ctx, mailboxes.RegistrySubject(id), func(tx *txn.Tx) error { return mailboxes.Remove(tx, id) })
 	if errors.Is(err, mailboxes.ErrNoMailbox) {
 		return nil, &service.NoSuchObjectError{Reason: "there is no such mailbox"}
