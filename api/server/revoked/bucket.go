@@ -56,7 +56,7 @@ type place struct {
 	number byte
 }
 
-func (p place) layout() *layout { return &layouts[p.kind] }
+func (p place) layout() layout { return layouts[p.kind] }
 
 // rest returns the Rest of the bucket's record.
 func (p place) rest() string { return p.layout().prefix + strconv.Itoa(int(p.number)) }
@@ -72,18 +72,18 @@ func placeOf(rest string) (p place, isBucket bool) {
 	return place{}, false
 }
 
-func (l *layout) entryBytes() int { return idBytes + l.valueBytes }
+func (l layout) entryBytes() int { return idBytes + l.valueBytes }
 
-func (l *layout) count(b bucket) int { return len(b) / l.entryBytes() }
+func (l layout) count(b bucket) int { return len(b) / l.entryBytes() }
 
 // entry returns the two parts of an entry.
-func (l *layout) entry(b bucket, i int) (of id, value []byte) {
+func (l layout) entry(b bucket, i int) (of id, value []byte) {
 	entry := b[i*l.entryBytes() : (i+1)*l.entryBytes()]
 	return id(entry[:idBytes]), entry[idBytes:]
 }
 
 // find returns the value for a certificate, or nil.
-func (l *layout) find(b bucket, of id) []byte {
+func (l layout) find(b bucket, of id) []byte {
 	i, found := sort.Find(l.count(b), func(i int) int { return bytes.Compare(of[:], b[i*l.entryBytes():][:idBytes]) })
 	if !found {
 		return nil
@@ -93,7 +93,7 @@ func (l *layout) find(b bucket, of id) []byte {
 }
 
 // merge returns the union of two buckets.
-func (l *layout) merge(a, b bucket) bucket {
+func (l layout) merge(a, b bucket) bucket {
 	size := l.entryBytes()
 	union := make(bucket, 0, max(len(a), len(b)))
 	for l.count(a) > 0 && l.count(b) > 0 {
@@ -113,7 +113,7 @@ func (l *layout) merge(a, b bucket) bucket {
 }
 
 // pruned returns a bucket without the entries that have outlasted their cards' orders.
-func (l *layout) pruned(b bucket, now time.Time) bucket {
+func (l layout) pruned(b bucket, now time.Time) bucket {
 	kept := make(bucket, 0, len(b))
 	for i := range l.count(b) {
 		if of, value := l.entry(b, i); l.isNeeded(value, now) {

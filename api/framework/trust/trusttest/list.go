@@ -90,7 +90,10 @@ type Entry struct {
 	Extensions []pkix.Extension
 }
 
-// List describes a CRL that is current for a day.
+// listLife is the time for which a list is current.
+const listLife = 12 * time.Hour
+
+// List describes a CRL.
 type List struct {
 	Number int64
 	// If set, Base makes the list a delta.
@@ -104,7 +107,7 @@ type List struct {
 // SignedBy returns the encoded list.
 func (l List) SignedBy(ca *Holder) []byte {
 	template := &x509.RevocationList{
-		Number: big.NewInt(l.Number), ThisUpdate: l.Issued, NextUpdate: l.Issued.AddDate(0, 0, 1),
+		Number: big.NewInt(l.Number), ThisUpdate: l.Issued, NextUpdate: l.Issued.Add(listLife),
 		ExtraExtensions: slices.Clone(l.Extensions),
 	}
 	// OpenSSL looks for a delta only if the full list says where one is published.
