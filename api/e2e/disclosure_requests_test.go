@@ -144,8 +144,8 @@ func saying(s string) func(*disclosureRig) string { return func(*disclosureRig) 
 
 const plain = "application/json"
 
-// requests returns a builder for each operation. Each request succeeds for at least one caller.
-func requests() map[string]func(*disclosureRig) disclosureRequest {
+// disclosureRequests returns a builder for each operation. Each request succeeds for at least one caller.
+func disclosureRequests() map[string]func(*disclosureRig) disclosureRequest {
 	system := identified + "NUMBER"
 	subscription := `{"resourceType":"Subscription","status":"requested","contact":[{"system":"url","value":"https://directory.spineservices.nhs.uk/STU3/Organization/A83008","use":"work"}],"reason":"Direct care",
 		"criteria":"/Bundle?type=message&serviceType=GP&Patient.identifier=http://fhir.nhs.net/Id/nhs-number|NUMBER&MessageHeader.event=pds-record-change-1&MessageHeader.event=pds-change-of-address-1&MessageHeader.event=vaccinations-1","channel":{"type":"message","endpoint":"MAILBOX"}}`

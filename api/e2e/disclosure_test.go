@@ -204,7 +204,7 @@ func newDisclosureRig(t *testing.T, code, number string) *disclosureRig {
 
 func newDisclosureWorld(t *testing.T, code, number string, elsewhere *strings.Replacer, visit string) *disclosureRig {
 	w := &disclosureRig{T: t, number: number, code: code, elsewhere: elsewhere, visit: visit,
-		outbox: api.NewNode().Outbox(), asking: requests(),
+		outbox: api.NewNode().Outbox(), asking: disclosureRequests(),
 		rig: &rig{cluster: &apitest.Cluster{Time: testDate()}, tokens: personas{}, metrics: prometheus.NewRegistry(), log: &lines{}}}
 	w.cluster.Applied = w.applied
 	accesses := apitest.OpenLog(t, unsynced{}, t.TempDir())
@@ -316,7 +316,7 @@ func (w *disclosureRig) operations() (all []string) {
 
 // allDisclosurePaths lists all service operations, mailbox operations and operator routes.
 func allDisclosurePaths() []string {
-	all := slices.Collect(maps.Keys(requests()))
+	all := slices.Collect(maps.Keys(disclosureRequests()))
 	for operation := range exchanges() {
 		all = append(all, "mailboxes/"+operation)
 	}

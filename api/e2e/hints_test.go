@@ -23,6 +23,7 @@ import (
 	"vertebra/cluster"
 	"vertebra/cluster/base"
 	"vertebra/cluster/clustertest"
+	"vertebra/cluster/requests"
 	"vertebra/cluster/shard"
 	"vertebra/cluster/versions"
 	"vertebra/storage/record"

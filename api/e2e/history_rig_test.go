@@ -27,6 +27,7 @@ import (
 	"vertebra/cluster"
 	"vertebra/cluster/base"
 	"vertebra/cluster/clustertest"
+	"vertebra/cluster/requests"
 	"vertebra/cluster/shard"
 	"vertebra/storage/record"
 )
