@@ -29,6 +29,8 @@ type registrationRow struct {
 	settings map[string][2]string
 	// If set, show is the command that prints the registration. Otherwise the command's own output is used.
 	show string
+	// If set, field is the part of show's JSON that has the registration.
+	field string
 	// others lists the flags that set nothing which can be shown.
 	others []string
 }
@@ -89,7 +91,8 @@ func registrationRows(keys [2]string, webhook, archive string) []registrationRow
 				"url":      {"http://127.0.0.1:1/one", "http://127.0.0.1:1/two"},
 			},
 		}, {
-			command: "backup schedule", name: archive, others: []string{"off", "yes"},
+			command: "backup schedule", name: archive, show: "backup status --json", others: []string{"off", "yes"},
+			field: "schedule.[archive,every,keep,rate,verifyEvery,appendOnly]",
 			settings: map[string][2]string{
 				"every": {"48h", "72h"}, "keep": {"500h", "600h"}, "rate": {"20MiB", "30MiB"},
 				"verify-every": {"100h", "200h"}, "append-only": {"false", "true"},
@@ -157,10 +160,13 @@ func (r commandRunner) apply(row registrationRow, flags map[string]string) strin
 		command += " --" + flag + "=" + value
 	}
 	out := r.run(command, "")
-	if row.show == "" {
-		return out
+	if row.show != "" {
+		out = r.run(row.show, "")
 	}
-	return r.run(row.show, "")
+	if row.field != "" {
+		return gjson.Get(out, row.field).Raw
+	}
+	return out
 }
 
 // A command with one flag has the same effect as one that repeats all the other settings too.
@@ -174,7 +180,8 @@ func TestACommandChangesOnlyWhatItsFlagsName(t *testing.T) {
 		cmdtest.WriteFile(t, strings.Replace(key, `"kid":"`, `"kid":"other-`, 1)),
 	}
 	r.run("mailbox add BOX1 --ods A83008", "password\nkey\n")
-	webhook, _, _ := strings.Cut(r.run("events webhook add --criteria eventType=pds-change-of-gp-2 --url http://127.0.0.1:1", ""), "\t")
+	created := r.run("events webhook add --criteria eventType=pds-change-of-gp-2 --url http://127.0.0.1:1", "")
+	webhook, _, _ := strings.Cut(created, "\t")
 	for _, row := range registrationRows(keys, webhook, t.TempDir()) {
 		first := map[string]string{}
 		for flag, values := range row.settings {
@@ -228,7 +235,8 @@ func checkRelatedSettings(r commandRunner, keys string) {
 // checkMailboxSecrets checks that secrets and settings change independently, and that no secret is printed.
 func checkMailboxSecrets(r commandRunner, node *process) {
 	opens := func(password string) bool {
-		req := resultOf(http.NewRequestWithContext(r.t.Context(), "GET", node.base()+"/messageexchange/BOX2", nil)).must(r.t)
+		inbox := node.base() + "/messageexchange/BOX2/inbox"
+		req := resultOf(http.NewRequestWithContext(r.t.Context(), "GET", inbox, nil)).must(r.t)
 		req.Header = call.Mailbox{ID: "BOX2", Password: password, Key: "shared-secret"}.AuthHeader()
 		resp := resultOf(plainClient.Do(req)).must(r.t)
 		defer resp.Body.Close()
@@ -239,7 +247,8 @@ func checkMailboxSecrets(r commandRunner, node *process) {
 	if !opens("first-secret") {
 		r.t.Error("a command without secrets has changed them")
 	}
-	if after := r.run("mailbox add BOX2", "second-secret\nshared-secret\n"); after != before || strings.Contains(after, "secret") {
+	after := r.run("mailbox add BOX2", "second-secret\nshared-secret\n")
+	if after != before || strings.Contains(after, "secret") {
 		r.t.Errorf("new secrets have changed\n%s\nto\n%s", before, after)
 	}
 	testenv.Eventually(r.t, "the new password opens the mailbox", func() bool { return opens("second-secret") })
