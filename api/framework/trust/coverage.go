@@ -9,9 +9,10 @@ import (
 
 // uncovered returns nil if the lists cover a card and the CAs on one of its paths. Otherwise it returns a certificate
 // whose list is missing. issuers holds the certificates of the key that has signed the card.
-func (s *State) uncovered(card *x509.Certificate, issuers []*x509.Certificate, at time.Time) (missing *x509.Certificate) {
+func (s *State) uncovered(card *x509.Certificate, issuers []*x509.Certificate, at time.Time) *x509.Certificate {
 	// A CA whose own status is not known might have been stolen, so its lists do not speak for another key.
 	isSound := func(ca *x509.Certificate) bool { return s.uncoveredCA(ca, at) == nil }
+	var missing *x509.Certificate
 	for _, issuer := range issuers {
 		gap := card
 		if s.files.covers(card, issuer, isSound) {
@@ -56,7 +57,9 @@ func (s *State) uncoveredCA(ca *x509.Certificate, at time.Time) *x509.Certificat
 func (s *Store) covers(c, issuer *x509.Certificate, mayVouch func(*x509.Certificate) bool) bool {
 	own, points := s.signerOf(issuer), pointsOf(c)
 	covered := own.reasonsFor(c, points)
-	succeedsIssuer := func(ca *x509.Certificate) bool { return bytes.Equal(ca.RawIssuer, issuer.RawIssuer) && mayVouch(ca) }
+	succeedsIssuer := func(ca *x509.Certificate) bool {
+		return bytes.Equal(ca.RawIssuer, issuer.RawIssuer) && mayVouch(ca)
+	}
 	for _, other := range s.signers[string(issuer.RawSubject)] {
 		if covered != allReasons && other.since.After(own.since) && slices.ContainsFunc(other.certificates, succeedsIssuer) {
 			covered |= other.reasonsFor(c, points)

@@ -82,7 +82,8 @@ type revocations struct {
 }
 
 func newRevocations(h hierarchy, listedSince func(*x509.Certificate) time.Time) revocations {
-	r := revocations{hierarchy: h, listedSince: listedSince, affected: map[string]bool{}, compromisedKeys: map[string]bool{}}
+	r := revocations{hierarchy: h, listedSince: listedSince}
+	r.affected, r.compromisedKeys = map[string]bool{}, map[string]bool{}
 	for _, ca := range h.cas {
 		if listedSince(ca).Equal(Always()) {
 			r.compromisedKeys[string(ca.RawSubjectPublicKeyInfo)] = true
@@ -103,7 +104,8 @@ func (r revocations) isAffected(issuer, subject []byte) bool {
 	return r.affected[string(issuer)] || r.affected[string(subject)]
 }
 
-// issuersRevokedSince returns the time from which a certificate counts as revoked because its CAs are, or the zero time.
+// issuersRevokedSince returns the time from which a certificate counts as revoked because its CAs are, or the zero
+// time.
 func (r revocations) issuersRevokedSince(c *x509.Certificate, at time.Time) time.Time {
 	if !r.isAffected(c.RawIssuer, c.RawSubject) {
 		return time.Time{} // finding the chains would cost the verification of a signature

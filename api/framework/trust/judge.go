@@ -55,8 +55,8 @@ type Verdict struct {
 // its orders during an outage.
 const ArrivalGrace = 7 * 24 * time.Hour
 
-// Judge returns the verdict on a certificate, by the rules in the package comment. signed is the time that its signature
-// states. Revocations apply as of the time at which the signature arrived, because a thief can backdate it.
+// Judge returns the verdict on a certificate, by the rules in the package comment. signed is the time that its
+// signature states. Revocations apply as of the time at which the signature arrived, because a thief can backdate it.
 func (s *State) Judge(c *x509.Certificate, signed, arrived time.Time) Verdict {
 	if s.isRevoked(c, arrived) {
 		return Verdict{Status: Revoked, Reason: Listed}

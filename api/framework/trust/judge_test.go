@@ -97,8 +97,10 @@ func TestJudge(t *testing.T) {
 		return Entry{Of: card, Extensions: []pkix.Extension{{Id: asn1.ObjectIdentifier{2, 5, 29, 24}, Value: value}}}
 	}
 	entry := func(of *Holder, reason int) Entry { return Entry{Of: of, Reason: reason} }
-	left, stolen, lifted := entry(card, trusttest.Left), entry(card, trusttest.KeyCompromise), entry(card, trusttest.Lifted)
-	held, heldAtTwo := Entry{Of: card, Reason: trusttest.Hold, At: day(-5)}, Entry{Of: cardAtTwo, Reason: trusttest.Hold, At: day(-5)}
+	left, stolen := entry(card, trusttest.Left), entry(card, trusttest.KeyCompromise)
+	lifted := entry(card, trusttest.Lifted)
+	held := Entry{Of: card, Reason: trusttest.Hold, At: day(-5)}
+	heldAtTwo := Entry{Of: cardAtTwo, Reason: trusttest.Hold, At: day(-5)}
 
 	base := trusting(root, ca, sibling).with(root, on(-9))
 	renewed := trusting(root, ca, newKey).with(root, on(-9))
@@ -120,20 +122,25 @@ func TestJudge(t *testing.T) {
 		// The CA.
 		{name: "a complete list", card: card, history: history{of(on(-1))}, want: covered},
 		{name: "no files", card: card, want: noCA, missing: `the CA "CN=Cards"`},
-		{name: "an unknown CA", card: cardOf(otherRoot), history: history{of(on(-1))}, want: noCA, missing: `"CN=Other root"`},
-		{name: "an unknown key of a known CA", card: newCard, history: history{of(on(-1))}, want: noCA, missing: "the card's key"},
+		{name: "an unknown CA", card: cardOf(otherRoot),
+			history: history{of(on(-1))}, want: noCA, missing: `"CN=Other root"`},
+		{name: "an unknown key of a known CA", card: newCard,
+			history: history{of(on(-1))}, want: noCA, missing: "the card's key"},
 		{name: "a removed CA", card: card, history: history{of(on(-1)), trusting(root)}, want: noCA},
 		{name: "an expired CA", card: card, history: history{trusting(expired).with(ca, on(-1))}, want: noCA},
-		{name: "a CA that expired after a backdated signature", card: card, history: history{trusting(expired).with(ca, on(-1))},
-			signed: -20, want: noCA},
+		{name: "a CA that expired after a backdated signature", card: card,
+			history: history{trusting(expired).with(ca, on(-1))},
+			signed:  -20, want: noCA},
 		{name: "a self-signed card", card: cardOf(nil), history: history{of(on(-1))}, want: noCA, missing: "self-signed"},
-		{name: "a hostile name", card: cardOf(caForm("a\nb" + strings.Repeat("c", 9000)).IssuedBy(nil)), want: noCA, missing: `a\nb`},
+		{name: "a hostile name", card: cardOf(caForm("a\nb" + strings.Repeat("c", 9000)).IssuedBy(nil)),
+			want: noCA, missing: `a\nb`},
 		{name: "SHA-1", card: broken, history: history{of(on(-1))}, want: trust.Unacceptable},
 
 		// The card's validity.
 		{name: "queued for a week", card: card, history: history{of(on(-1))}, signed: 99, arrived: 107, want: covered},
 		{name: "queued for longer", card: card, history: history{of(on(-1))}, signed: 99, arrived: 108, want: trust.Outdated},
-		{name: "signed after the expiry", card: card, history: history{of(on(-1))}, signed: 101, arrived: 101, want: trust.Outdated},
+		{name: "signed after the expiry", card: card,
+			history: history{of(on(-1))}, signed: 101, arrived: 101, want: trust.Outdated},
 		{name: "too early", card: card, history: history{of(on(-1))}, signed: -100, arrived: -108, want: trust.Outdated},
 
 		// Scopes.
@@ -141,7 +148,8 @@ func TestJudge(t *testing.T) {
 		{name: "an overdue list", card: card, history: history{of(on(-300))}, want: covered},
 		{name: "a list without a scope", card: cardAtTwo, history: history{of(on(-1))}, want: covered},
 		{name: "its partition", card: cardAtTwo, history: history{of(scoped(two, on(-1)))}, want: covered},
-		{name: "another partition", card: cardAtTwo, history: history{of(scoped(one, on(-1)))}, want: noList, missing: two.URL},
+		{name: "another partition", card: cardAtTwo,
+			history: history{of(scoped(one, on(-1)))}, want: noList, missing: two.URL},
 		{name: "a partition, for a card without one", card: card, history: history{of(scoped(one, on(-1)))}, want: noList},
 		{name: "an entry in another partition", card: card, history: history{of(scoped(one, on(-1, left)))}, want: listed},
 		{name: "its directory name", card: inDirectory, want: covered,
@@ -152,12 +160,14 @@ func TestJudge(t *testing.T) {
 		{name: "some reasons", card: card, history: history{of(scoped(Scope{Reasons: otherReasons}, on(-1)))}, want: noList},
 		{name: "all reasons in two lists", card: card, want: covered,
 			history: history{of(scoped(Scope{Reasons: otherReasons}, on(-1)), scoped(Scope{Reasons: compromises}, on(-1)))}},
-		{name: "one of its two points", card: split, history: history{of(scoped(two, on(-1)))}, want: noList, missing: one.URL},
+		{name: "one of its two points", card: split,
+			history: history{of(scoped(two, on(-1)))}, want: noList, missing: one.URL},
 		{name: "both its points", card: split, history: history{of(scoped(one, on(-1)), scoped(two, on(-1)))}, want: covered},
 		{name: "a list of cards", card: card, history: history{of(scoped(Scope{OnlyCards: true}, on(-1)))}, want: covered},
 		{name: "a list of CAs", card: card, history: history{of(scoped(Scope{OnlyCAs: true}, on(-1)))}, want: noList},
 		{name: "an unknown critical extension", card: card, history: history{of(opaque)}, want: noList},
-		{name: "no list of the root", card: card, history: history{trusting(root, ca).with(ca, on(-1))}, want: noList, missing: "CN=Root"},
+		{name: "no list of the root", card: card,
+			history: history{trusting(root, ca).with(ca, on(-1))}, want: noList, missing: "CN=Root"},
 		{name: "a root's list of cards", card: card, want: noList,
 			history: history{trusting(root, ca).with(ca, on(-1)).with(root, scoped(Scope{OnlyCards: true}, on(-1)))}},
 		{name: "a CA without its root", card: card, history: history{trusting(ca).with(ca, on(-1))}, want: covered},
@@ -168,7 +178,8 @@ func TestJudge(t *testing.T) {
 		{name: "an entry of the later key", card: card, history: history{renewed.with(newKey, on(-1, left))}, want: listed},
 		{name: "a stolen later key", card: card, want: noList,
 			history: history{renewed.with(root, on(-2, entry(newKey, trusttest.CACompromise))).with(newKey, on(-1))}},
-		{name: "a namesake's list", card: card, want: noList, history: history{trusting(ca, namesake).with(namesake, on(-1))}},
+		{name: "a namesake's list", card: card, want: noList,
+			history: history{trusting(ca, namesake).with(namesake, on(-1))}},
 
 		// Entries.
 		{name: "left before the order", card: card, history: history{of(on(0, left))}, signed: -1, want: listed},
@@ -182,33 +193,40 @@ func TestJudge(t *testing.T) {
 		{name: "an entry of another CA", card: card, history: history{of(on(-1)).with(sibling, on(-1, left))}, want: covered},
 		{name: "a dropped entry", card: card, history: history{of(on(1, stolen)), of(on(2))}, want: listed},
 		{name: "an entry in a delta", card: card, history: history{of(on(-2), delta(-1, -2, left))}, want: listed},
-		{name: "a delta that drops an entry", card: card, history: history{of(on(-2, left), delta(-1, -2, lifted))}, want: listed},
+		{name: "a delta that drops an entry", card: card,
+			history: history{of(on(-2, left), delta(-1, -2, lifted))}, want: listed},
 
 		// Suspensions.
 		{name: "suspended", card: card, history: history{of(on(-1, held))}, want: listed},
-		{name: "before the suspension", card: card, history: history{of(on(-1, held))}, signed: -6, arrived: -6, want: covered},
+		{name: "before the suspension", card: card,
+			history: history{of(on(-1, held))}, signed: -6, arrived: -6, want: covered},
 		{name: "suspended by a delta", card: card, history: history{of(on(-2), delta(-1, -2, held))}, want: listed},
 		{name: "lifted by a delta", card: card, want: covered,
 			history: history{of(on(-2, held)), of(delta(-1, -2, lifted), on(-2, held))}},
 		{name: "an outdated delta", card: card, history: history{of(delta(-2, -3, lifted), on(-1, held))}, want: listed},
 		{name: "held in an outdated list", card: card, history: history{of(on(-1), on(-2, held))}, want: covered},
-		{name: "held beside another partition", card: card, history: history{of(on(-2, held), scoped(one, on(-1)))}, want: listed},
+		{name: "held beside another partition", card: card,
+			history: history{of(on(-2, held), scoped(one, on(-1)))}, want: listed},
 		{name: "lifted in time", card: card, history: history{of(on(1, held)), of(on(100)), of(on(101))}, want: covered},
 		{name: "expired under suspension", card: card, history: history{of(on(1, held)), of(on(101))}, want: listed},
 		{name: "expired, and removed by a delta", card: card, want: listed,
 			history: history{of(on(1, held)), of(on(1, held), delta(101, 1, lifted))}},
-		{name: "suspended again", card: card, history: history{of(on(1, held)), of(on(2)), of(on(3, held)), of(on(101))}, want: listed},
+		{name: "suspended again", card: card,
+			history: history{of(on(1, held)), of(on(2)), of(on(3, held)), of(on(101))}, want: listed},
 		{name: "its date has moved", card: card, want: listed,
 			history: history{of(on(1, held)), of(on(101, entry(card, trusttest.Hold))), of(on(102))}},
 		{name: "between two suspensions", card: card, want: covered,
 			history: history{of(on(-3, held)), of(on(-2)), of(on(1, entry(card, trusttest.Hold))), of(on(101))}},
 		{name: "revoked under suspension", card: card, history: history{of(on(1, held)), of(on(2, left))}, want: listed},
-		{name: "revoked after it was lifted", card: card, history: history{of(on(1, held)), of(on(2)), of(on(3, left))}, want: covered},
+		{name: "revoked after it was lifted", card: card,
+			history: history{of(on(1, held)), of(on(2)), of(on(3, left))}, want: covered},
 		{name: "an older list", card: card, history: history{of(on(2, held)), of(on(1))}, want: listed},
 		{name: "its partition has gone", card: cardAtTwo, want: listed,
 			history: history{of(scoped(two, on(1, heldAtTwo))), of(scoped(one, on(2)))}},
-		{name: "lifted by a complete list", card: cardAtTwo, history: history{of(scoped(two, on(1, heldAtTwo))), of(on(2))}, want: covered},
-		{name: "lifted by a later key", card: card, history: history{of(on(1, held)), renewed.with(newKey, on(2))}, want: covered},
+		{name: "lifted by a complete list", card: cardAtTwo,
+			history: history{of(scoped(two, on(1, heldAtTwo))), of(on(2))}, want: covered},
+		{name: "lifted by a later key", card: card,
+			history: history{of(on(1, held)), renewed.with(newKey, on(2))}, want: covered},
 		{name: "not lifted by a former key", card: newCard, want: listed,
 			history: history{renewed.with(newKey, on(-1, entry(newCard, trusttest.Hold))), renewed.with(ca, on(2))}},
 		{name: "not lifted beside its own list", card: card, want: listed,
@@ -216,9 +234,12 @@ func TestJudge(t *testing.T) {
 
 		// Revoked CAs.
 		{name: "its CA", card: card, history: history{of(on(-1)).with(root, on(0, entry(ca, trusttest.Left)))}, want: listed},
-		{name: "its CA, later", card: card, history: history{of(on(-1)).with(root, on(1, entry(ca, trusttest.Left)))}, want: covered},
-		{name: "its CA, stolen later", card: card, history: history{of(on(-1)).with(root, on(1, entry(ca, trusttest.CACompromise)))}, want: listed},
-		{name: "another CA", card: card, history: history{of(on(-1)).with(root, on(0, entry(sibling, trusttest.CACompromise)))}, want: covered},
+		{name: "its CA, later", card: card,
+			history: history{of(on(-1)).with(root, on(1, entry(ca, trusttest.Left)))}, want: covered},
+		{name: "its CA, stolen later", card: card,
+			history: history{of(on(-1)).with(root, on(1, entry(ca, trusttest.CACompromise)))}, want: listed},
+		{name: "another CA", card: card,
+			history: history{of(on(-1)).with(root, on(0, entry(sibling, trusttest.CACompromise)))}, want: covered},
 		{name: "the CA above its CA", card: cardOf(lower), want: listed,
 			history: history{trusting(root, ca, lower).with(root, on(0, entry(ca, trusttest.Left)))}},
 		{name: "one of two paths", card: card, want: covered,
@@ -226,13 +247,15 @@ func TestJudge(t *testing.T) {
 		{name: "one path, and no list for the other", card: card, want: noList, missing: "Other root",
 			history: history{cross.with(root, on(0, entry(ca, trusttest.Left)))}},
 		{name: "both paths", card: card, want: listed,
-			history: history{cross.with(root, on(0, entry(ca, trusttest.Left))).with(otherRoot, on(0, entry(crossed, trusttest.Left)))}},
+			history: history{cross.with(root, on(0, entry(ca, trusttest.Left))).
+				with(otherRoot, on(0, entry(crossed, trusttest.Left)))}},
 		{name: "a cross-certified stolen key", card: card, want: listed,
 			history: history{cross.with(root, on(0, entry(ca, trusttest.KeyCompromise))).with(otherRoot, on(0))}},
 		{name: "an expired predecessor", card: card, want: listed,
 			history: history{trusting(root, ca, expired).with(ca, on(-1)).with(root, on(0, entry(ca, trusttest.Left)))}},
 		{name: "a CA that was removed before its revocation", card: card, want: listed,
-			history: history{of(on(-1)), trusting(root).with(root, on(1, entry(ca, trusttest.CACompromise))), trusting(sibling)}},
+			history: history{of(on(-1)), trusting(root).with(root, on(1, entry(ca, trusttest.CACompromise))),
+				trusting(sibling)}},
 	} {
 		var node trusttest.Node
 		for _, version := range test.history {

@@ -23,7 +23,8 @@ import (
 // No card that OpenSSL rejects is trusted, and no card that it accepts is rejected, apart from the differences that the
 // manual explains.
 func TestVerdictsAgreeWithOpenSSL(t *testing.T) {
-	if version, err := exec.Command("openssl", "version").Output(); err != nil || !strings.HasPrefix(string(version), "OpenSSL") {
+	version, _ := exec.Command("openssl", "version").Output() // an error leaves it empty
+	if !strings.HasPrefix(string(version), "OpenSSL") {
 		t.Skip("OpenSSL is not installed")
 	}
 	seen := map[string]int{}
@@ -212,7 +213,9 @@ func (w *world) publish(key *trusttest.Holder, cards []*generatedCard) {
 		full.Scope = scope
 		w.lists = append(w.lists, full.SignedBy(key))
 		if hasDelta {
-			delta := trusttest.List{Number: 11, Base: full.Number, Issued: day(0).Add(-time.Hour), Scope: scope, Entries: changes}
+			delta := trusttest.List{
+				Number: 11, Base: full.Number, Issued: day(0).Add(-time.Hour), Scope: scope, Entries: changes,
+			}
 			w.lists = append(w.lists, delta.SignedBy(key))
 		}
 		for _, card := range cards {
@@ -270,7 +273,8 @@ func (w *world) askOpenSSL(t *testing.T) [][]fault {
 
 	faults := make([][]fault, len(w.cards))
 	var pending []fault
-	for _, line := range regexp.MustCompile(`(?m)^error (?:(\d+) at (\d+) depth|card(\d+):)`).FindAllStringSubmatch(rejected.String(), -1) {
+	errorLine := regexp.MustCompile(`(?m)^error (?:(\d+) at (\d+) depth|card(\d+):)`)
+	for _, line := range errorLine.FindAllStringSubmatch(rejected.String(), -1) {
 		code, _ := strconv.Atoi(line[1])
 		depth, _ := strconv.Atoi(line[2])
 		if card, err := strconv.Atoi(line[3]); err == nil {

@@ -135,8 +135,8 @@ func (s *Store) addLists(signers []*signer, crls [][]byte) error {
 	return nil
 }
 
-// addSeries applies the lists of one series. A final revocation counts in whichever list it appears. A suspension counts
-// only if the newest full list, with the deltas that follow it, still has it (RFC 5280, section 5.2.4).
+// addSeries applies the lists of one series. A final revocation counts in whichever list it appears. A suspension
+// counts only if the newest full list, with the deltas that follow it, still has it (RFC 5280, section 5.2.4).
 func (s *Store) addSeries(by *signer, lists []list) error {
 	slices.SortStableFunc(lists, func(a, b list) int { return a.mark().compare(b.mark()) })
 	var full *list
@@ -219,7 +219,8 @@ func (s *Store) Revocations() map[string]time.Time { return s.revoked }
 // Suspensions is like Revocations, for the suspensions that the CRLs have now.
 func (s *Store) Suspensions() map[string]Suspension { return s.suspended }
 
-// WithoutRevocations returns the store without its final revocations, for a caller whose [Memory] has them in less space.
+// WithoutRevocations returns the store without its final revocations, for a caller whose [Memory] has them in less
+// space.
 func (s *Store) WithoutRevocations() *Store {
 	smaller := *s
 	smaller.revoked = nil

@@ -23,9 +23,12 @@ func (f files) store(t *testing.T) *trust.Store {
 
 func TestListsThatCannotTakeEffectAreRejected(t *testing.T) {
 	ca := caForm("Cards").IssuedBy(nil)
-	indirect := Entry{Of: cardOf(ca), Extensions: []pkix.Extension{{Id: asn1.ObjectIdentifier{2, 5, 29, 29}, Value: []byte{0x30, 0}}}}
+	extension := func(number int, value ...byte) []pkix.Extension {
+		return []pkix.Extension{{Id: asn1.ObjectIdentifier{2, 5, 29, number}, Value: value}}
+	}
+	indirect := Entry{Of: cardOf(ca), Extensions: extension(29, 0x30, 0)}
 	nameless := on(1)
-	nameless.Extensions = []pkix.Extension{{Id: asn1.ObjectIdentifier{2, 5, 29, 28}, Value: []byte{0x30, 4, 0xa0, 2, 0xa0, 0}}}
+	nameless.Extensions = extension(28, 0x30, 4, 0xa0, 2, 0xa0, 0)
 	// A version 1 list has no version field, and so starts with the algorithm.
 	algorithm := pkix.AlgorithmIdentifier{Algorithm: asn1.ObjectIdentifier{1, 2, 840, 10045, 4, 3, 2}}
 	version1, err := asn1.Marshal([]any{[]any{algorithm}, algorithm, asn1.BitString{}})
@@ -44,7 +47,8 @@ func TestListsThatCannotTakeEffectAreRejected(t *testing.T) {
 		{base.with(caForm("Cards").IssuedBy(nil), on(1)), "not signed by any"},
 		{files{lists: [][]byte{version1}}, "crlnumber"},
 	} {
-		if _, err := trust.NewStore(trusttest.Certificates(test.cas...), test.lists); !strings.Contains(fmt.Sprint(err), test.want) {
+		_, err := trust.NewStore(trusttest.Certificates(test.cas...), test.lists)
+		if !strings.Contains(fmt.Sprint(err), test.want) {
 			t.Errorf("got %v, want %q", err, test.want)
 		}
 	}
@@ -85,19 +89,20 @@ func TestHistoryRejectsFilesThatGoBack(t *testing.T) {
 		versions []files
 		rejected string
 	}{
-		"a first list":               {[]files{of(), of(on(5))}, never},
-		"the same list":              {[]files{of(on(5)), of(on(5))}, never},
-		"a newer list":               {[]files{of(on(5)), of(on(6))}, never},
-		"an older list":              {[]files{of(on(5)), of(on(4))}, always},
-		"older, without a number":    {[]files{of(List{Issued: day(5)}), of(List{Issued: day(4)})}, always},
-		"an older one beside it":     {[]files{of(on(5)), of(on(5), on(4))}, never},
-		"the delta has gone":         {[]files{of(on(5), delta(6, 5)), of(on(5))}, always},
-		"a full list after a delta":  {[]files{of(on(5), delta(6, 5)), of(on(7))}, never},
-		"no file":                    {[]files{of(on(5)), of()}, always},
-		"the list goes with its CA":  {[]files{of(on(5)), trusting(other)}, never},
-		"the CA returns with less":   {[]files{of(on(5)), trusting(other), of(on(4))}, always},
-		"one CA's list has gone":     {[]files{both.with(other, on(5)), both}, forConnections},
-		"a partition has gone":       {[]files{of(scoped(one, on(5)), scoped(two, on(5))), of(scoped(one, on(6)))}, forConnections},
+		"a first list":              {[]files{of(), of(on(5))}, never},
+		"the same list":             {[]files{of(on(5)), of(on(5))}, never},
+		"a newer list":              {[]files{of(on(5)), of(on(6))}, never},
+		"an older list":             {[]files{of(on(5)), of(on(4))}, always},
+		"older, without a number":   {[]files{of(List{Issued: day(5)}), of(List{Issued: day(4)})}, always},
+		"an older one beside it":    {[]files{of(on(5)), of(on(5), on(4))}, never},
+		"the delta has gone":        {[]files{of(on(5), delta(6, 5)), of(on(5))}, always},
+		"a full list after a delta": {[]files{of(on(5), delta(6, 5)), of(on(7))}, never},
+		"no file":                   {[]files{of(on(5)), of()}, always},
+		"the list goes with its CA": {[]files{of(on(5)), trusting(other)}, never},
+		"the CA returns with less":  {[]files{of(on(5)), trusting(other), of(on(4))}, always},
+		"one CA's list has gone":    {[]files{both.with(other, on(5)), both}, forConnections},
+		"a partition has gone": {[]files{of(scoped(one, on(5)), scoped(two, on(5))),
+			of(scoped(one, on(6)))}, forConnections},
 		"partitions count apart":     {[]files{of(scoped(one, on(5))), of(scoped(one, on(5)), scoped(two, on(1)))}, never},
 		"a whole list replaces one":  {[]files{of(scoped(one, on(5))), of(on(6))}, never},
 		"an old whole list does not": {[]files{of(scoped(one, on(5))), of(on(4))}, forConnections},
@@ -121,7 +126,8 @@ func TestHistoryRejectsFilesThatGoBack(t *testing.T) {
 func TestSuspensionsMergeInAnyOrder(t *testing.T) {
 	all := []trust.Suspension{{}}
 	for n := range int64(2 * 2 * 3 * 3) {
-		s := trust.Suspension{Since: n % 2, Series: trust.Series{SignerSince: n / 2 % 2}, Listed: trust.Edition{Issued: 1 + n/4%3}}
+		s := trust.Suspension{Since: n % 2, Series: trust.Series{SignerSince: n / 2 % 2}}
+		s.Listed.Issued = 1 + n/4%3
 		if later := n / 12; later > 0 {
 			s.Lifted.Issued = s.Listed.Issued + later
 		}

@@ -57,8 +57,8 @@ type Suspension struct {
 // IsOpen reports whether there is a suspension, and no list has lifted it.
 func (s Suspension) IsOpen() bool { return s != Suspension{} && s.Lifted == Edition{} }
 
-// invalidFrom returns the time from which the suspension invalidates the signatures of its certificate, or zero. final is
-// the time of the certificate's final revocation, or zero.
+// invalidFrom returns the time from which the suspension invalidates the signatures of its certificate, or zero. final
+// is the time of the certificate's final revocation, or zero.
 func (s Suspension) invalidFrom(c *x509.Certificate, final time.Time) time.Time {
 	if s == (Suspension{}) {
 		return time.Time{}
@@ -127,7 +127,8 @@ func (s *Store) Follow(remembered, listed Suspension) Suspension {
 // successorsOf returns the series whose silence can end a suspension. That is the suspension's own series if the store
 // has it. Otherwise the same or a later key of the CA may speak for it, with the same scope or without one.
 func (s *Store) successorsOf(former Series) (successors []*series) {
-	sameScope, whole := s.successors[[2]Digest{former.Name, former.Scope}], s.successors[[2]Digest{former.Name, digestOf("")}]
+	sameScope := s.successors[[2]Digest{former.Name, former.Scope}]
+	whole := s.successors[[2]Digest{former.Name, digestOf("")}]
 	for _, candidate := range slices.Concat(sameScope, whole) {
 		isSameKey := candidate.id.Signer == former.Signer
 		if isSameKey && candidate.id.Scope == former.Scope {

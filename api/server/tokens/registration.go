@@ -73,7 +73,8 @@ func limitTo(c access.Caller, find func(registrationName) *cachedRegistration) (
 }
 
 // readRegistrations reads the registrations on which a token depends. Those that have been removed are nil.
-func readRegistrations(v backend.View, c access.Caller, now time.Time) (map[registrationName]*cachedRegistration, error) {
+func readRegistrations(v backend.View, c access.Caller,
+	now time.Time) (map[registrationName]*cachedRegistration, error) {
 	app, _, registered, err := backend.Read[access.Client](v, registry.ApplicationKey(c.Application))
 	if err != nil {
 		return nil, err

@@ -44,7 +44,8 @@ func OpenCRLNumbers(dataDir string, f *Directory, s *Signers) (*CRLNumbers, erro
 	}
 	var byRole map[string]trust.History
 	if err := json.Unmarshal([]byte(n.saved), &byRole); err != nil {
-		return nil, fmt.Errorf("%w: %s is corrupt; check that the CRLs are current, and delete it: %w", ErrInvalid, n.file, err)
+		return nil, fmt.Errorf("%w: %s is corrupt; check that the CRLs are current, and delete it: %w",
+			ErrInvalid, n.file, err)
 	}
 	for _, a := range n.authorities {
 		if err := a.resume(byRole[a.name], n.changed); err != nil {

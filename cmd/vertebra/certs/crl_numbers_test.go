@@ -15,7 +15,8 @@ import (
 
 // For every kind of CA, a running node and a restarted one both reject a CRL file that is missing or older.
 func TestCRLsDoNotGoBack(t *testing.T) {
-	for ca, holder := range map[string]string{"nodes": "n2", "clients": Gateway, "operators": Operator, "prescribers": Prescriber} {
+	holders := map[string]string{"nodes": "n2", "clients": Gateway, "operators": Operator, "prescribers": Prescriber}
+	for ca, holder := range holders {
 		t.Run(ca, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { testCRLsDoNotGoBack(t, ca, holder) })
 		})

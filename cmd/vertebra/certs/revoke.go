@@ -61,8 +61,8 @@ func Revoke(dir, authority string, names []string, now time.Time, random io.Read
 	return putFile(path, append(pem.EncodeToMemory(&pem.Block{Type: "X509 CRL", Bytes: list}), others...))
 }
 
-// revokedBefore returns the first CRL in a file, which by must have signed, or an empty one if there is no file. It also
-// returns the rest of the file, which holds the other CA's CRL during a rotation.
+// revokedBefore returns the first CRL in a file, which by must have signed, or an empty one if there is no file. It
+// also returns the rest of the file, which holds the other CA's CRL during a rotation.
 func revokedBefore(path string, by *x509.Certificate) (list *x509.RevocationList, others []byte, err error) {
 	blocks, err := pemfile.Blocks(path)
 	if errors.Is(err, os.ErrNotExist) {

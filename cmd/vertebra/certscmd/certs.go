@@ -86,7 +86,8 @@ Do not copy the CAs' private keys to nodes. In production, use your own CA.`
 	flags.StringSliceVar(&o.Nodes, "nodes", nil, "node names, as in --node-id")
 	flags.StringSliceVar(&o.Hosts, "host", nil, "host name or IP address for the server certificates, besides localhost; repeatable")
 	flags.BoolVar(&o.Operators, "operators", false, "also generate an operator CA and one operator certificate")
-	flags.BoolVar(&o.Prescribers, "prescribers", false, "also generate a prescribers' CA, its CRL and one card, for a trial")
+	flags.BoolVar(&o.Prescribers, "prescribers", false,
+		"also generate a prescribers' CA, its CRL and one card, for a trial")
 	flags.IntVar(&days, "days", 365, "days for which the certificates are valid")
 	return cmd
 }

@@ -74,7 +74,8 @@ func (s Scope) issuingPoint() []byte {
 }
 
 func tagged(tag int, compound bool, content []byte) []byte {
-	return must(asn1.Marshal(asn1.RawValue{Class: asn1.ClassContextSpecific, Tag: tag, IsCompound: compound, Bytes: content}))
+	field := asn1.RawValue{Class: asn1.ClassContextSpecific, Tag: tag, IsCompound: compound, Bytes: content}
+	return must(asn1.Marshal(field))
 }
 
 func sequence(fields ...[]byte) []byte {

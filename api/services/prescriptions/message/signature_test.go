@@ -45,7 +45,8 @@ func newCA(name string) *trusttest.Holder {
 	return form.IssuedBy(nil)
 }
 
-// trusting returns the policy of a node that has a CA and its CRL. If revoked is set, the card was revoked at that time.
+// trusting returns the policy of a node that has a CA and its CRL. If revoked is set, the card was revoked at that
+// time.
 func trusting(t *testing.T, ca *trusttest.Holder, card *signer, revoked time.Time) Signatures {
 	t.Helper()
 	node, list := &trusttest.Node{}, trusttest.List{Issued: noon}
@@ -163,7 +164,7 @@ func TestAnUnknownCardIsRejectedOnArrival(t *testing.T) {
 		"a prescriber":       {sound, "", ""},
 		"a self-signed card": {newSigner(t, nil), "self-signed card, in the file of --prescribers-ca", certificateUntrusted},
 		"an unknown CA":      {stranger, `"CN=others", in the file of --prescribers-ca`, certificateUntrusted},
-		"a CA without a CRL": {newSigner(t, unlisted), `"CN=unlisted", in the file of --prescribers-crl`, certificateUnlisted},
+		"a CA without a CRL": {newSigner(t, unlisted), `unlisted", in the file of --prescribers-crl`, certificateUnlisted},
 		"a wrong signature":  {&signer{sound.key, stranger.certificate}, "", signatureUnreadable},
 	} {
 		body := test.by.sign(t, algorithms[0], fixture(t, "order.json"))

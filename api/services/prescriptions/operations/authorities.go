@@ -69,8 +69,8 @@ const (
 	maxUnknownAge = 24 * time.Hour
 )
 
-// unknownCards holds one recent card for each CA or CRL that the node lacks. It is safe for concurrent use, and its zero
-// value is empty.
+// unknownCards holds one recent card for each CA or CRL that the node lacks. It is safe for concurrent use, and its
+// zero value is empty.
 type unknownCards struct {
 	mu sync.Mutex
 	// byLack is keyed by the field Lacks.

@@ -31,7 +31,8 @@ func TestOperatorsLearnWhichCAsAreMissing(t *testing.T) {
 	}
 	reject := func(ca *trusttest.Holder) {
 		card := issue("card", ca).Certificate
-		s.reportUnknown(message.UnknownCard{Certificate: card, Signed: now, Lacks: node.Current().Judge(card, now, now).Missing})
+		verdict := node.Current().Judge(card, now, now)
+		s.reportUnknown(message.UnknownCard{Certificate: card, Signed: now, Lacks: verdict.Missing})
 	}
 	expect := func(count, logged int, part string) {
 		t.Helper()
