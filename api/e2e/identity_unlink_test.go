@@ -37,7 +37,8 @@ func (s *spine) expectRelated(number, want string) {
 	for _, id := range related.Get("entry.#.resource.id").Array() {
 		ids = append(ids, id.Str)
 	}
-	if slices.Sort(ids); strings.Join(ids, " ") != want {
+	slices.Sort(ids)
+	if strings.Join(ids, " ") != want {
 		s.t.Errorf("the related persons are %q, want %q", ids, want)
 	}
 }

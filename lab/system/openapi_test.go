@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"mime"
 	"net/http"
 	"net/url"
@@ -74,10 +75,14 @@ func describedRounds(t *testing.T, document gjson.Result) [][]describedExample {
 	if len(paths) < 70 {
 		t.Fatalf("only %d examples", len(paths))
 	}
+	place := func(e describedExample) int64 {
+		if e.step.Get("example").Str == "unlink-patient" { // it needs the baby of another service's example
+			return math.MaxInt64
+		}
+		return e.step.Get("step").Int()
+	}
 	for _, round := range rounds {
-		slices.SortStableFunc(round, func(a, b describedExample) int {
-			return cmp.Compare(a.step.Get("step").Int(), b.step.Get("step").Int())
-		})
+		slices.SortStableFunc(round, func(a, b describedExample) int { return cmp.Compare(place(a), place(b)) })
 	}
 	return rounds
 }
@@ -115,6 +120,11 @@ func (s exampleSandbox) sendDescribed(t *testing.T, document gjson.Result, e des
 			if strings.HasPrefix(sample, "THE-") { // a placeholder may also be a segment of a reference
 				body = strings.NewReplacer("/"+sample+`"`, "/"+value+`"`, "/"+sample+"/", "/"+value+"/").Replace(body)
 			}
+		}
+	}
+	for sample, value := range chosen { // a placeholder that remains comes from another service's example
+		if _, name, isPlaceholder := strings.Cut(sample, "THE-"); isPlaceholder {
+			body = strings.ReplaceAll(body, `"THE-`+name+`"`, `"`+value+`"`)
 		}
 	}
 	form := url.Values{}

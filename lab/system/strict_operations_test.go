@@ -98,7 +98,6 @@ func TestEveryOperationWorksWithStrictAccess(t *testing.T) {
 	}
 	s.openDocument(t, document)
 	s.searchSlots()
-	s.unlinkRelative(document)
 	succeeded := map[string]bool{}
 	for _, operation := range s.useLocator(t) {
 		succeeded["locator/"+operation] = true
@@ -133,15 +132,6 @@ func (s *strictSandbox) openDocument(t *testing.T, document gjson.Result) {
 	s.must("hospital", "POST", "/record-locator/producer/FHIR/R4/DocumentReference", pointer,
 		"NHSD-End-User-Organisation-ODS", "RR8")
 	s.must("user:clinician", "GET", "/ssp/document?custodian=RR8&url="+url.QueryEscape(address), "")
-}
-
-// unlinkRelative removes a related person. OpenAPI's example is rejected, because its patients are not linked.
-func (s *strictSandbox) unlinkRelative(document gjson.Result) {
-	s.must("", "POST", "/sandbox/v1/seed", `{"seed":{"patients":["9993997404"],"relatedPersons":{"9993997404":[
-		{"resourceType":"RelatedPerson","id":"r","patient":{"reference":"Patient/9993598976"}}]}}}`)
-	swap := strings.NewReplacer("9993997404", "9993598976", "9993598976", "9993997404")
-	s.must("user:backoffice", "POST", "/identity/FHIR/R4/Patient/$unlink",
-		swap.Replace(document.Get("components.examples.unlink-patient.value").String()))
 }
 
 // searchSlots searches the slots of a service. OpenAPI has no example of this, because it repeats parameters.

@@ -61,6 +61,8 @@ func (p *planner) unlink(ctx context.Context) error {
 
 // unlinkSteps deletes the related persons under the surviving number and then under the merged ones. The signal comes
 // last, so that a subscriber who reads again finds none of them.
+//
+// Harmless: a patient's related persons are written with the patient, so none is added during the scan.
 func (p procedure) unlinkSteps() []step {
 	op := p.op
 	remove := func(tx *txn.Tx, _ time.Time) error {
@@ -95,8 +97,6 @@ func (p procedure) unlinkSteps() []step {
 }
 
 // relatedPersonsNaming returns the keys of the related persons under n that name one of a relative's NHS numbers.
-//
-// Harmless: a patient's related persons are written with the patient, so none is added during the scan.
 func relatedPersonsNaming(r record.Reader, n fhir.Number, relative []fhir.Number) (keys []record.Key, err error) {
 	for rec, err := range r.Scan(record.Subject(n), record.RelatedPersons) {
 		if err != nil {

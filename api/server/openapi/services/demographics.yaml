@@ -140,6 +140,7 @@ examples:
     operation: ProcessBirthDetails
     as: user:clinician
     status: 201
+    gives: {THE-BABY: id}
     body: |
       {
         "resourceType": "Bundle", "type": "transaction",

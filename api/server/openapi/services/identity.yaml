@@ -77,17 +77,6 @@ examples:
         {"name": "other-patient-identifier", "valueIdentifier": {"system": "https://fhir.nhs.uk/Id/nhs-number", "value": "9997197925"}},
         {"name": "reason", "valueString": "Case 1042"}
       ]}
-  - name: unlink-patient
-    summary: Remove a wrong mother; these two are not linked, so it is rejected
-    operation: UnlinkPatient
-    as: user:backoffice
-    status: 422
-    body: |
-      {"resourceType": "Parameters", "parameter": [
-        {"name": "patient-identifier", "valueIdentifier": {"system": "https://fhir.nhs.uk/Id/nhs-number", "value": "9993598976"}},
-        {"name": "other-patient-identifier", "valueIdentifier": {"system": "https://fhir.nhs.uk/Id/nhs-number", "value": "9993997404"}},
-        {"name": "reason", "valueString": "Case 1046"}
-      ]}
   - name: restrict-patient
     summary: Restrict a record
     operation: RestrictPatient
@@ -126,4 +115,14 @@ examples:
       {"resourceType": "Parameters", "parameter": [
         {"name": "patient-identifier", "valueIdentifier": {"system": "https://fhir.nhs.uk/Id/nhs-number", "value": "9993598976"}},
         {"name": "reason", "valueString": "Case 1045"}
+      ]}
+  - name: unlink-patient
+    summary: Remove a wrong mother from the baby of the example register-birth
+    operation: UnlinkPatient
+    as: user:backoffice
+    body: |
+      {"resourceType": "Parameters", "parameter": [
+        {"name": "patient-identifier", "valueIdentifier": {"system": "https://fhir.nhs.uk/Id/nhs-number", "value": "THE-BABY"}},
+        {"name": "other-patient-identifier", "valueIdentifier": {"system": "https://fhir.nhs.uk/Id/nhs-number", "value": "9993997404"}},
+        {"name": "reason", "valueString": "Case 1046"}
       ]}
