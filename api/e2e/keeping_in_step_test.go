@@ -12,8 +12,6 @@ import (
 	"github.com/google/uuid"
 	"github.com/tidwall/gjson"
 
-	"vertebra/api/framework/txn"
-	"vertebra/api/services/demographics"
 	"vertebra/api/services/mailboxes"
 	"vertebra/cluster/clustertest"
 	"vertebra/cluster/placement"
@@ -279,16 +277,7 @@ func followPatients(t *testing.T, rng *rand.Rand) {
 		f.subscribe(201, kind+" AND list='index'")
 	}
 	// Many of the changes break a rule, and are rejected.
-	load := func(line string) {
-		seed, err := demographics.ParseSeedAt([]byte(line), s.Now())
-		if err != nil {
-			return // a merge of a number into itself
-		}
-		_ = seed.Store(func(at record.Subject, fn txn.Func) error {
-			_, err := s.Update(t.Context(), at, record.RequestID{}, s.edge.Rule(at, fn))
-			return err
-		})
-	}
+	load := func(line string) { _ = s.loadLine(line) }
 	var history []string
 	for step := range 80 {
 		p, other, office := &patients[rng.IntN(len(patients))], patients[rng.IntN(len(patients))], spines[rng.IntN(3)].office
@@ -298,7 +287,7 @@ func followPatients(t *testing.T, rng *rand.Rand) {
 		case action < 6:
 			office("merge", mergeArgs(p.number, other.number))
 		case action < 12:
-			load(p.line(label, "", `"announce":true,"supersededBy":"`+other.number+`"`))
+			load(p.line(label, "", `"supersededBy":"`+other.number+`"`))
 		case action < 18:
 			office("unmerge", numberArg("patient", p.number))
 		case action < 24: // it restricts the patient, or separates them
@@ -307,7 +296,7 @@ func followPatients(t *testing.T, rng *rand.Rand) {
 			office("restrict", numberArg("patient", p.number), codeArg("confidentiality", label))
 		case action < 34:
 			moved := p.but(func(d *details) { d.postcode = fmt.Sprintf("LS%d 6AE", 1+step%20) })
-			load(moved.line("U", "", `"announce":true`))
+			load(moved.line("U", "", ""))
 			if s.storedPostcode(p.number) == moved.postcode {
 				*p = moved
 			}
