@@ -14,17 +14,18 @@ import (
 )
 
 // A file may have several lines for one patient. What its source says about a field is the value in the last of them.
-// Each earlier line would look like a change whenever the file is loaded, so the loader takes out of it whatever a later
-// line states again.
+// Each earlier line would look like a change whenever the file is loaded, so the loader takes out of it whatever a
+// later line states again.
 
 // NumberOfLine returns the NHS number of a line without parsing all of it, and reports whether the line is a Patient
 // that has one.
 func NumberOfLine(line []byte) (fhir.Number, bool) {
-	patient := line
-	if resource := gjson.GetBytes(line, "resource"); resource.IsObject() {
-		patient = line[resource.Index : resource.Index+len(resource.Raw)]
+	patient, resourceType := line, gjson.GetBytes(line, "resourceType")
+	if !resourceType.Exists() {
+		patient = []byte(gjson.GetBytes(line, "resource").Raw)
+		resourceType = gjson.GetBytes(patient, "resourceType")
 	}
-	if gjson.GetBytes(patient, "resourceType").Str != "Patient" {
+	if resourceType.Str != "Patient" {
 		return "", false
 	}
 	if n, valid := fhir.ReadNumber(gjson.GetBytes(patient, "id").Str); valid {
@@ -48,7 +49,8 @@ type LineOutline struct {
 	statesDeath bool
 }
 
-// OutlineOf returns the outline of a line. It reports false if the line is invalid or an earlier version of its patient.
+// OutlineOf returns the outline of a line. It reports false if the line is invalid or an earlier version of its
+// patient.
 func OutlineOf(line []byte, now time.Time) (LineOutline, bool) {
 	s, err := ParseSeedAt(line, now)
 	if err != nil || s.earlier {
@@ -90,7 +92,8 @@ func WithoutRestated(line []byte, outlines []LineOutline, now time.Time) []byte 
 	}
 	patient, pds := v.Get("resource"), v.Get("pds")
 	for _, l := range later {
-		// A new patient must not be unrestricted until the later line arrives, so the level is replaced and not removed.
+		// A new patient must not be unrestricted until the later line arrives, so the level is replaced and not
+		// removed.
 		if own.security != 0 && l.security != 0 {
 			patient.Get("meta").Set("security", securityLabel(l.security))
 		}
@@ -106,7 +109,8 @@ func WithoutRestated(line []byte, outlines []LineOutline, now time.Time) []byte 
 	return v.JSON()
 }
 
-// laterAmong returns the outlines that follow the line's own, and describe the same person. The others will be rejected.
+// laterAmong returns the outlines that follow the line's own, and describe the same person. The others will be
+// rejected.
 func (own LineOutline) laterAmong(outlines []LineOutline) (later []LineOutline) {
 	var known matching.Identity
 	known.Add(own.details)

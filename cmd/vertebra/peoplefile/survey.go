@@ -1,6 +1,7 @@
 package peoplefile
 
 import (
+	"bufio"
 	"bytes"
 	"errors"
 	"io"
@@ -28,7 +29,7 @@ func (f *File) Survey(whole io.ReadSeeker) error { return f.survey(whole, f.opti
 
 // surveyStart surveys as much of a file that cannot be read again as Text can buffer.
 func (f *File) surveyStart() error {
-	sample, err := f.Text.Peek(sampleBytes) // the load meets any error again, after the lines before it
+	sample, err := f.Text.Peek(sampleBytes)                                            // the load meets any error again, after the lines before it
 	if end := bytes.LastIndexAny(sample, "\r\n"); !errors.Is(err, io.EOF) && end > 0 { // the last line may be cut off
 		sample = sample[:end+1]
 	}
@@ -51,11 +52,14 @@ func (f *File) survey(whole io.ReadSeeker, o Options) error {
 	}
 	// The first pass reads only the numbers, because most files repeat none.
 	var numbers numberCounts
-	if f.table != nil {
+	switch {
+	case f.table != nil:
 		if err := f.table.survey(again.Text, &numbers); err != nil {
 			return err
 		}
-	} else {
+	case again.Split == nil && again.Prepare == nil:
+		numbers.addLines(again.Text)
+	default:
 		for n := range again.patientLines() {
 			numbers.add(n)
 		}
@@ -142,6 +146,20 @@ type numberCounts struct{ seen, repeated roaring.Bitmap }
 func (c *numberCounts) add(n fhir.Number) {
 	if stem := stemOf(n); !c.seen.CheckedAdd(stem) {
 		c.repeated.Add(stem)
+	}
+}
+
+// addLines adds the numbers in NDJSON without validating it, which would double the loader's work. A line that does not
+// fit the buffer is too long for a patient.
+func (c *numberCounts) addLines(text *bufio.Reader) {
+	for {
+		line, err := text.ReadSlice('\n')
+		if n, isPatient := numberOf(line); isPatient {
+			c.add(n)
+		}
+		if err != nil && !errors.Is(err, bufio.ErrBufferFull) {
+			return
+		}
 	}
 }
 
