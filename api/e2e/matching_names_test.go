@@ -105,8 +105,8 @@ func TestATemporaryIdentityIsNoEvidence(t *testing.T) {
 		s := newIdentitySpine(t)
 		m := matching.Matcher{Store: s.env().Store, Index: demographics.Index{}}
 		matched := func(d details) string {
-			got, err := m.Match(t.Context(), matching.Details{Number: fhir.Number(d.number), Gender: d.gender, Birth: d.birth,
-				Names: []matching.Name{{Family: d.family, Given: d.given}}, Postcode: d.postcode})
+			got, err := m.Match(t.Context(), matching.Details{Number: fhir.Number(d.number), Gender: d.gender,
+				Birth: d.birth, Names: []matching.Name{{Family: d.family, Given: d.given}}, Postcode: d.postcode})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -136,7 +136,8 @@ func TestATemporaryIdentityIsNoEvidence(t *testing.T) {
 			got := fmt.Sprint(matched(merged) == survivor.number, matched(unnumbered(merged)) == "",
 				s.expect(search, 200).Get("total").Int() == 0, create(merged, "") == 201)
 			if want := fmt.Sprint(true, c.temporary, c.temporary, c.temporary); got != want {
-				t.Errorf("%+v: matched by number, unmatched without, not found and created again are %s, want %s", c, got, want)
+				t.Errorf("%+v: matched by number, unmatched without, not found and created again are %s, want %s",
+					c, got, want)
 			}
 		}
 

@@ -43,7 +43,8 @@ func newProductionRig(t *testing.T) *productionRig {
 	var drawn atomic.Int64
 	handler := func(who access.Authenticator) http.Handler {
 		numbers := func() (fhir.Number, error) { return fhir.Number(nth(1000 + int(drawn.Add(1)))), nil }
-		h, err := newEdge(t, api.Config{Cluster: r.cluster, Access: who, Random: rand.Reader, Numbers: numbers}).Handler()
+		config := api.Config{Cluster: r.cluster, Access: who, Random: rand.Reader, Numbers: numbers}
+		h, err := newEdge(t, config).Handler()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -150,14 +151,17 @@ func TestAnotherPersonsResultStaysOutOfAVeryRestrictedRecord(t *testing.T) {
 			caller.Organisation = "A83008"
 		}
 		r.tokens[access.TokenID(persona)] = caller
-		return sendTo(r.production, "GET", path, nil, "Authorization", "Bearer "+persona, "X-Request-ID", uuid.NewString())
+		return sendTo(r.production, "GET", path, nil,
+			"Authorization", "Bearer "+persona, "X-Request-ID", uuid.NewString())
 	}
 	// send returns what the laboratory and the requester can observe of a result, and a clinician's status for it.
 	send := func(d details, identifier, conclusion string) (observed string, clinicians int) {
-		body := withJSON(resultFor(d), "identifier.value", strconv.Quote(identifier), labReportAt+"conclusion", strconv.Quote(conclusion))
+		body := withJSON(resultFor(d), "identifier.value", strconv.Quote(identifier),
+			labReportAt+"conclusion", strconv.Quote(conclusion))
 		resp := r.post(r.production, "app:lab", labPath, body)
 		path := resultPath + gjson.Get(resp.Body.String(), "id").Str
-		observed = fmt.Sprint(resp.Code, resp.Header().Get("ETag"), resp.Header().Get(validate.WarningHeader), get(requester, path).Code)
+		observed = fmt.Sprint(resp.Code, resp.Header().Get("ETag"), resp.Header().Get(validate.WarningHeader),
+			get(requester, path).Code)
 		return observed, get("user:clinician", path).Code
 	}
 	expectConclusions := func(persona, want string) {
@@ -209,10 +213,14 @@ func TestABirthWithAnotherPersonsNumberIsRejected(t *testing.T) {
 		{tara.with("number", harold.number), harold.number, true},
 		{tara, harold.number, true},
 	} {
-		identifiers := func(n string) string { return `[{"system":"https://fhir.nhs.uk/Id/nhs-number","value":"` + n + `"}]` }
+		identifiers := func(n string) string {
+			return `[{"system":"https://fhir.nhs.uk/Id/nhs-number","value":"` + n + `"}]`
+		}
 		body := func(day string) string {
-			return withJSON(birthNotification(c.mother.number, []string{"Ash", "Birch", "Cedar", "Elm", "Fir", "Oak"}[i], day),
-				"entry.6.resource.identifier", identifiers(c.relation), "entry.7.resource.birthDate", strconv.Quote(c.mother.birth),
+			family := []string{"Ash", "Birch", "Cedar", "Elm", "Fir", "Oak"}[i]
+			return withJSON(birthNotification(c.mother.number, family, day),
+				"entry.6.resource.identifier", identifiers(c.relation),
+				"entry.7.resource.birthDate", strconv.Quote(c.mother.birth),
 				"entry.7.resource.name", fmt.Sprintf(`[{"family":%q,"given":[%q]}]`, c.mother.family, c.mother.given))
 		}
 		resp := r.post(r.production, "user:clinician", birthPath+ignoreAlikes, body("2024-02-03"))
@@ -220,7 +228,8 @@ func TestABirthWithAnotherPersonsNumberIsRejected(t *testing.T) {
 			t.Errorf("%+v: %d %.300s", c, resp.Code, resp.Body)
 		}
 		resp = r.post(r.sandbox, "user:clinician", birthPath, body("2024-02-04"))
-		if warned := strings.Contains(resp.Header().Get(validate.WarningHeader), "other-person"); warned != c.rejected || resp.Code != 201 {
+		warned := strings.Contains(resp.Header().Get(validate.WarningHeader), "other-person")
+		if warned != c.rejected || resp.Code != 201 {
 			t.Errorf("%+v in the sandbox: %d, warned %t", c, resp.Code, warned)
 		}
 	}

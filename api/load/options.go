@@ -18,7 +18,8 @@ type Options struct {
 	Split Splitter
 	// If set, Prepare transforms each line. An error skips the line, and must not quote it.
 	Prepare func(text []byte) ([]byte, error)
-	// Force applies all of a patient's line, even what is unchanged, or describes another person than the number's owner.
+	// Force applies all of a patient's line, even what is unchanged, or describes another person than the number's
+	// owner.
 	Force bool
 	// Preview stores nothing, and reports the effect that each line would have on the patients as they are.
 	Preview bool

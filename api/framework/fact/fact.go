@@ -84,8 +84,8 @@ const (
 	AlertIdentity = "identity"
 )
 
-// FromLoad is the Detail of a change that a load has made to a Patient. It is signalled like any other change, but never
-// becomes an event message. Release 0.10 would take it for an alert.
+// FromLoad is the Detail of a change that a load has made to a Patient. It is signalled like any other change, but
+// never becomes an event message. Release 0.10 would take it for an alert.
 const FromLoad = "load"
 
 // IsFromLoad reports whether an event is a fact with the Detail FromLoad.

@@ -16,7 +16,8 @@ import (
 //
 // The details are another person's if they contradict a name or the birth date, and confirm neither the birth date nor
 // a first name. One mistake, a nickname or a married name therefore passes. A family name confirms nothing, because
-// relatives share it. What is missing or a placeholder does neither, and nor does a name or a date that is only similar.
+// relatives share it. What is missing or a placeholder does neither, and nor does a name or a date that is only
+// similar.
 func IsOwner(d, current Details, known Identity) bool {
 	if current.IsUnidentified() {
 		return true

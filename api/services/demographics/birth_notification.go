@@ -207,8 +207,9 @@ func (b *birth) findSecondMother(mother fhir.Number) error {
 		for i, identifier := range e.resource.Get("identifier").List() {
 			n, valid := fhir.ReadNumber(matching.NumberIn(identifier))
 			if valid && n != mother && identifier.Get("use").Str() != "old" {
-				return issues.NewIssue(issues.CodeInvalidValue, "Invalid value - a second NHS number of the mother is in "+
-					"field '"+e.at+indexed("identifier", i)+"/value'")
+				path := e.at + indexed("identifier", i) + "/value"
+				return issues.NewIssue(issues.CodeInvalidValue,
+					"Invalid value - a second NHS number of the mother is in field '"+path+"'")
 			}
 		}
 	}

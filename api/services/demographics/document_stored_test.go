@@ -121,7 +121,8 @@ func TestRepair(t *testing.T) {
 		{`"name":[{"use":"usual","family":"Pendle"}],"address":[{"postalCode":"LS1 6AE"}]`, "address.0.use", `"home"`},
 		{`"deceasedBoolean":true`, "extension.0.extension.0.valueCodeableConcept.coding.0.code", `"1"`},
 		{`"identifier":[` + identifier + `],"address":[{"use":"home"},{"use":"old"}],` +
-			`"name":[{"use":"usual","family":" O’Leary","period":{"end":"2015-01-01"}},{"use":"old","family":"Hart"}]`, "", ""},
+			`"name":[{"use":"usual","family":" O’Leary","period":{"end":"2015-01-01"}},` +
+			`{"use":"old","family":"Hart"}]`, "", ""},
 	} {
 		s := newShelf()
 		before := s.keep(t, `"id":"`+jane+`",`+c.patient)

@@ -32,7 +32,9 @@ func facts(number fhir.Number, version uint64, before, after *fhir.Value, was, i
 		!fhir.Equal(itemWithKey(before.Get("extension"), "url", extensionDeath), itemWithKey(after.Get("extension"), "url", extensionDeath)))
 	emit(fact.FlagsChange, securityOf(before) != securityOf(after))
 	if is.State != people.Live && was != is {
-		change := fact.Fact{Kind: fact.NumberChange, Subject: of, Version: version, Related: string(is.MergedInto), Detail: detail}
+		change := fact.Fact{
+			Kind: fact.NumberChange, Subject: of, Version: version, Related: string(is.MergedInto), Detail: detail,
+		}
 		events = append(events, change.Event())
 	}
 	emit(fact.RecordChange, true)

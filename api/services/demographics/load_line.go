@@ -14,19 +14,20 @@ import (
 type LineOptions struct {
 	// KeepMerge means that the line's source cannot state a merge, so that the line must not undo one.
 	KeepMerge bool
-	// Force applies all that the line states, even if its source has not changed it, or it describes another person than
-	// the number's owner.
+	// Force applies all that the line states, even if its source has not changed it, or it describes another person
+	// than the number's owner.
 	Force bool
-	// Mixed means that the cluster may have nodes of release 0.10. The line is then remembered as they do it, and is not
-	// signalled.
+	// Mixed means that the cluster may have nodes of release 0.10. The line is then remembered as they do it, and is
+	// not signalled.
 	Mixed bool
 }
 
-// ParseLine is like [ParseSeedAt], but for a line of a load. A sandbox's seed always replaces its patient. A line changes
-// only what differs from the last line, and is rejected if its NHS number belongs to another person. The result aliases
-// line.
+// ParseLine is like [ParseSeedAt], but for a line of a load. A sandbox's seed always replaces its patient. A line
+// changes only what differs from the last line, and is rejected if its NHS number belongs to another person. The result
+// aliases line.
 func ParseLine(line []byte, now time.Time, o LineOptions) (Seed, error) {
-	return readSeed(line, Seed{now: now, text: line, isLine: true, keepsMerge: o.KeepMerge, forced: o.Force, mixed: o.Mixed})
+	s := Seed{now: now, text: line, isLine: true, keepsMerge: o.KeepMerge, forced: o.Force, mixed: o.Mixed}
+	return readSeed(line, s)
 }
 
 // storeFunc stores a whole patient in place of the Patient old, whose version is 0 if there is none.

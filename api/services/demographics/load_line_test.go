@@ -185,7 +185,8 @@ func TestAWholePatientKeepsTheUpdatesOfOtherParts(t *testing.T) {
 	const pharmacy = `{"url":"https://fhir.hl7.org.uk/StructureDefinition/Extension-UKCore-NominatedPharmacy",` +
 		`"valueReference":{"identifier":{"system":"https://fhir.nhs.uk/Id/ods-organization-code","value":"FA512"}}}`
 	replace := func(item, id, field, value string) string {
-		return fmt.Sprintf(`{"op":"replace","path":"/%s/id","value":%q},{"op":"replace","path":"/%[1]s/%[3]s","value":%[4]s}`,
+		return fmt.Sprintf(`{"op":"replace","path":"/%s/id","value":%q},`+
+			`{"op":"replace","path":"/%[1]s/%[3]s","value":%[4]s}`,
 			item, id, field, value)
 	}
 	updates := []struct{ operations, path, want string }{
@@ -193,13 +194,15 @@ func TestAWholePatientKeepsTheUpdatesOfOtherParts(t *testing.T) {
 		{replace("address/1", "4", "postalCode", `"YO1 7HH"`), "address.1.postalCode", "YO1 7HH"},
 		{replace("telecom/0", "5", "value", `"01134960002"`), "telecom.0.value", "01134960002"},
 		{`{"op":"replace","path":"/birthDate","value":"1958-04-13"}`, "birthDate", "1958-04-13"},
-		{`{"op":"add","path":"/extension/-","value":` + pharmacy + `}`, "extension.0.valueReference.identifier.value", "FA512"},
+		{`{"op":"add","path":"/extension/-","value":` + pharmacy + `}`,
+			"extension.0.valueReference.identifier.value", "FA512"},
 		{`{"op":"add","path":"/multipleBirthInteger","value":2}`, "multipleBirthInteger", "2"},
 	}
 	changes := []struct{ path, value string }{
 		{"name.0.given.1", "May"}, {"name.1.family", "Hill"}, {"address.0.line.0", "Ward 5"},
 		{"telecom.1.value", "07700900456"}, {"telecom.1.period.start", "2020-01-01"}, {"maritalStatus.text", "widowed"},
-		{"generalPractitioner.0.identifier.value", "B86001"}, {"generalPractitioner.0.identifier.period.start", "2002-02-02"},
+		{"generalPractitioner.0.identifier.value", "B86001"},
+		{"generalPractitioner.0.identifier.period.start", "2002-02-02"},
 		{"deceasedDateTime", "2024-05-02"}, {"meta.security.0.code", "R"},
 	}
 	first := janeWith(strings.Replace(wholeJane, `"R"`, `"U"`, 1))
@@ -252,7 +255,8 @@ func TestAnUnchangedStatusUndoesNoLaterOne(t *testing.T) {
 func TestAMixedClusterGetsOnlyWhatItsOlderNodesRead(t *testing.T) {
 	s := newShelf()
 	for _, gender := range []string{"female", "male"} {
-		seed, err := demographics.ParseLine([]byte(janeWith(`"gender":"`+gender+`"`)), noon(), demographics.LineOptions{Mixed: true})
+		seed, err := demographics.ParseLine([]byte(janeWith(`"gender":"`+gender+`"`)), noon(),
+			demographics.LineOptions{Mixed: true})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -328,7 +332,8 @@ func TestALineAboutAnotherPersonIsRejected(t *testing.T) {
 			}
 			rejection = s.loadLine(t, person(line), demographics.LineOptions{Force: line[0] == '!'})
 		}
-		explained := strings.Contains(rejection, "another name and date of birth") || strings.Contains(rejection, "identification")
+		explained := strings.Contains(rejection, "another name and date of birth") ||
+			strings.Contains(rejection, "identification")
 		if explained != c.rejected || !c.rejected && rejection != "" {
 			t.Errorf("%q: got %q", c.lines, rejection)
 		}

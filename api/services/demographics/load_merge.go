@@ -23,9 +23,9 @@ type sentLine struct {
 	now time.Time
 }
 
-// mergeLine returns the Patient that results from loading a line onto a stored one, and the parts that it has taken from
-// the line. last is what the earlier lines have said. It is pure, but the result shares values with both Patients, and
-// may be either of them, changed.
+// mergeLine returns the Patient that results from loading a line onto a stored one, and the parts that it has taken
+// from the line. last is what the earlier lines have said. It is pure, but the result shares values with both Patients,
+// and may be either of them, changed.
 //
 // The register and the status of the number are not in a Patient, so the caller must take those parts.
 func mergeLine(stored *fhir.Value, last statement, line sentLine) (merged *fhir.Value, changed partSet) {
@@ -151,8 +151,8 @@ func copyItems(to, from *fhir.Value, list string, p part) {
 	replaceField(to, list, fhir.NewArray(append(items, copies...)...))
 }
 
-// overlay copies the changed details of a line with fields into the stored Patient. Such a line has no notes, so an item
-// that already has its values stays as it is.
+// overlay copies the changed details of a line with fields into the stored Patient. Such a line has no notes, so an
+// item that already has its values stays as it is.
 func (line sentLine) overlay(stored *fhir.Value, changed partSet) {
 	line.overlayName(stored, changed)
 	for _, element := range [...]string{"gender", "birthDate"} {

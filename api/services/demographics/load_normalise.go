@@ -87,7 +87,8 @@ func putNumberFirst(patient *fhir.Value, n fhir.Number) {
 		// Its place must not depend on whether a load or a repair adds it, so that both give the same bytes.
 		identifiers = fhir.NewArray()
 		afterID := 1 + slices.IndexFunc(patient.Properties, func(p fhir.Property) bool { return p.Name == "id" })
-		patient.Properties = slices.Insert(patient.Properties, afterID, fhir.Property{Name: "identifier", Value: identifiers})
+		element := fhir.Property{Name: "identifier", Value: identifiers}
+		patient.Properties = slices.Insert(patient.Properties, afterID, element)
 	}
 	place, named := numberPlace(identifiers)
 	identifier := identifiers.At(place)

@@ -91,7 +91,7 @@ type partSet uint64
 const (
 	everyPart    partSet = 1<<partCount - 1
 	nameParts    partSet = 1<<partTitle | 1<<partFirstName | 1<<partMiddleNames | 1<<partSurname | 1<<partSuffix
-	lineParts    partSet = 1<<partFirstLine | 1<<partSecondLine | 1<<partThirdLine | 1<<partFourthLine | 1<<partLastLines
+	lineParts    partSet = 1<<(partLastLines+1) - 1<<partFirstLine
 	addressParts partSet = lineParts | 1<<partPostcode
 	statusParts  partSet = 1<<partSecurity | 1<<partDeath | 1<<partNumberStatus
 	// detailParts are those of the Patient itself, apart from the statuses.

@@ -163,7 +163,8 @@ func Merge(tx *txn.Tx, s Seed) (fhir.Response, error) {
 	return s.apply(tx, old, Seed.replaceOrMerge)
 }
 
-// replaceOrMerge is like Seed.replace, but first returns the errors that make LoadMerged take its steps in other shards.
+// replaceOrMerge is like Seed.replace, but first returns the errors that make LoadMerged take its steps in other
+// shards.
 func (s Seed) replaceOrMerge(tx *txn.Tx, old record.Record) (_ fhir.Response, err error) {
 	if _, merged := people.SupersededBy(old); !merged && s.status.State != people.Superseded {
 		return s.replace(tx, old)

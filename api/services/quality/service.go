@@ -51,7 +51,10 @@ func (c Config) New(env *service.Env) service.Module {
 				{Name: "ended-registrations", Table: record.Demographics, Update: backfillLeaves},
 				{Name: "ended-contacts", Table: record.Demographics, Update: backfillContacts},
 				{Name: "placeholders", Table: record.Demographics, Update: backfillPlaceholders},
-				{Name: "phonetic-names", Since: versions.Release11, Table: record.Demographics, Update: backfillPhoneticNames},
+				{
+					Name: "phonetic-names", Since: versions.Release11,
+					Table: record.Demographics, Update: backfillPhoneticNames,
+				},
 				{Name: "possible-duplicates", Table: record.Quality, Update: backfillDuplicates},
 			},
 		},

@@ -183,8 +183,8 @@ func (s state) write(tx *txn.Tx, now time.Time, emit bool, version uint64) error
 }
 
 // onMutation updates the state in any transaction that writes a Patient. A client's change may emit an event, and is
-// checked for duplicates in the next round, or at once for a new patient. A load, recognised by having no request ID and
-// only a load's events, emits nothing and joins its slot's queue.
+// checked for duplicates in the next round, or at once for a new patient. A load, recognised by having no request ID
+// and only a load's events, emits nothing and joins its slot's queue.
 func onMutation(tx *txn.Tx, patients []people.Change, now time.Time) error {
 	if len(patients) == 0 {
 		return onNotDuplicate(tx, now)

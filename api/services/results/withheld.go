@@ -14,7 +14,8 @@ import (
 // all of its documents with details are withheld, so that a healthcare worker cannot see which guess was right.
 const maxGuesses = 10
 
-// withholds reports whether the document must be kept out of the patient's record, and counts it if it is a wrong guess.
+// withholds reports whether the document must be kept out of the patient's record, and counts it if it is a wrong
+// guess.
 func (u *upload) withholds(tx *txn.Tx) bool {
 	if !u.ownership.Secret {
 		return false

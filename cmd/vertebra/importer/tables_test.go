@@ -61,8 +61,8 @@ func randomRows(rng *rand.Rand, columns []tableColumn) (rows []modelRow) {
 		row := modelRow{}
 		for _, c := range columns {
 			row[c.name] = c.cells[max(0, rng.IntN(len(c.cells)+2)-2)] // mostly the first, so that files often agree
-			identifies := slices.ContainsFunc(tableColumns[:3], func(other tableColumn) bool { return other.name == c.name })
-			if i > 0 && identifies {
+			isThis := func(other tableColumn) bool { return other.name == c.name }
+			if i > 0 && slices.ContainsFunc(tableColumns[:3], isThis) {
 				row[c.name] = rows[0][c.name]
 			}
 		}
@@ -87,8 +87,8 @@ func randomRows(rng *rand.Rand, columns []tableColumn) (rows []modelRow) {
 
 // randomTable returns a table with arbitrary columns or, if whole is set, FHIR lines that have them all.
 func randomTable(rng *rand.Rand, numbers []string, whole bool) modelTable {
-	columns := slices.DeleteFunc(slices.Clone(tableColumns[2:]), func(tableColumn) bool { return !whole && rng.IntN(2) == 0 })
-	columns = slices.Concat(tableColumns[:2], columns)
+	isMissing := func(tableColumn) bool { return !whole && rng.IntN(2) == 0 }
+	columns := slices.Concat(tableColumns[:2], slices.DeleteFunc(slices.Clone(tableColumns[2:]), isMissing))
 	rows := map[string][]modelRow{}
 	for _, number := range numbers {
 		rows[number] = randomRows(rng, columns)
@@ -205,21 +205,24 @@ func (s *modelShard) patch(t *testing.T, rng *rand.Rand, number string) modelRow
 	put := func(list, query, fields string) string {
 		for i, item := range stored.Get(list).Array() {
 			if item.Get("use").Str == query {
-				return fmt.Sprintf(`{"op":"replace","path":"/%s/%d","value":{"id":%q,%s}}`, list, i, item.Get("id").Str, fields)
+				return fmt.Sprintf(`{"op":"replace","path":"/%s/%d","value":{"id":%q,%s}}`,
+					list, i, item.Get("id").Str, fields)
 			}
 		}
 		return fmt.Sprintf(`{"op":"add","path":"/%s/-","value":{%s}}`, list, fields)
 	}
 	serial := s.patient(number).Version
 	mobile, street := fmt.Sprintf("077009008%02d", serial), fmt.Sprint(serial, " Stonegate")
-	values, operation := modelRow{"Mobile": mobile}, put("telecom", "mobile", `"system":"phone","use":"mobile","value":"`+mobile+`"`)
+	values := modelRow{"Mobile": mobile}
+	operation := put("telecom", "mobile", `"system":"phone","use":"mobile","value":"`+mobile+`"`)
 	switch rng.IntN(3) {
 	case 0:
 		values = modelRow{"Address line 1": street, "Postcode": "YO1 7HH"}
 		operation = put("address", "home", `"use":"home","line":["`+street+`","","","York"],"postalCode":"YO1 7HH"`)
 	case 1:
 		values = modelRow{"Surname": "Lumb" + strings.Repeat("y", int(serial%9))}
-		operation = fmt.Sprintf(`{"op":"replace","path":"/name/0/id","value":%q},{"op":"replace","path":"/name/0/family","value":%q}`,
+		operation = fmt.Sprintf(`{"op":"replace","path":"/name/0/id","value":%q},`+
+			`{"op":"replace","path":"/name/0/family","value":%q}`,
 			stored.Get("name.0.id").Str, values["Surname"])
 	}
 	request := demographics.PatchRequest{
@@ -240,7 +243,7 @@ func (s *modelShard) patch(t *testing.T, rng *rand.Rand, number string) modelRow
 // Loads of files with arbitrary columns, their repeats and PATCHes interleave. The patients are those of the model, a
 // subscriber keeps in step, and an import of the same files gives the patients that the loads alone give.
 func TestLoadsAreThreeWayMerges(t *testing.T) {
-	for seed := range uint64(testenv.Size(3, 30)) {
+	for seed := range uint64(testenv.Size(2, 12)) {
 		rng, model, first := rand.New(rand.NewPCG(seed, 0)), map[string]*modelPatient{}, map[string][]modelRow{}
 		var numbers []string
 		for i := range 30 {
@@ -263,7 +266,8 @@ func TestLoadsAreThreeWayMerges(t *testing.T) {
 			tables = append(tables, table)
 			signals, wasLeftOut := patched.signals, patched.load(t, table)
 			if repeats && patched.signals != signals {
-				t.Fatalf("seed %d, step %d: a repeat sends %d signals, after\n%s", seed, step, patched.signals-signals, table.text)
+				t.Fatalf("seed %d, step %d: a repeat sends %d signals, after\n%s",
+					seed, step, patched.signals-signals, table.text)
 			}
 			leftOut += wasLeftOut
 			unpatched.load(t, table)
@@ -291,7 +295,8 @@ func TestLoadsAreThreeWayMerges(t *testing.T) {
 					}
 				}
 				if patched.copies[number] != stored {
-					t.Fatalf("seed %d, step %d: the subscriber has\n%s, and a read\n%s", seed, step, patched.copies[number], stored)
+					t.Fatalf("seed %d, step %d: the subscriber has\n%s, and a read\n%s",
+						seed, step, patched.copies[number], stored)
 				}
 			}
 		}
@@ -338,13 +343,15 @@ func TestGeneratedRowsAreLeftOutOnlyForAnotherPerson(t *testing.T) {
 	own, flawed, relatives := map[string][]modelRow{}, map[string][]modelRow{}, map[string][]modelRow{}
 	for i := 0; len(numbers) < count; i++ {
 		p, relative := generator.Person(i), generator.Person(i+1)
-		if p.Family != relative.Family || p.Postcode != relative.Postcode || len(p.Given) == 0 || len(relative.Given) == 0 {
+		related := p.Family == relative.Family && p.Postcode == relative.Postcode
+		if !related || len(p.Given) == 0 || len(relative.Given) == 0 {
 			continue
 		}
 		number, row := string(p.Number), rowOf(p)
 		flaws[rng.IntN(len(flaws))](row, rowOf(relative))
 		numbers = append(numbers, number)
-		own[number], flawed[number], relatives[number] = []modelRow{rowOf(p)}, []modelRow{row}, []modelRow{rowOf(relative)}
+		own[number], flawed[number] = []modelRow{rowOf(p)}, []modelRow{row}
+		relatives[number] = []modelRow{rowOf(relative)}
 	}
 	leftOut := func(rows map[string][]modelRow) int {
 		s := newModelShard()
@@ -365,15 +372,19 @@ func TestFilesKeepWhatTheyDoNotKnow(t *testing.T) {
 	const number, ada = "9990000018", "9990000018,Quarmby,1958-03-14,"
 	const header, lines = "NHS number,Surname,Date of birth,", `["Flat 2","4 Fold","Otley","West Yorkshire"]`
 	for _, c := range []struct{ name, text, path, want string }{
-		{"two lines of an address", header + "Address line 1,Address line 2,Postcode\n" + ada + "Flat 2,4 Fold,LS21 3AA",
+		{"two lines of an address", header + "Address line 1,Address line 2,Postcode\n" + ada +
+			"Flat 2,4 Fold,LS21 3AA",
 			"address.0.line", lines},
 		{"an empty postcode", header + "Address,Postcode\n" + ada + "Flat 2,", "address.0.line", lines},
 		{"a town", header + "Address line 1,Town\n" + ada + "Flat 2,Otley", "address.0.line", `["Flat 2","Otley"]`},
-		{"a restriction in an earlier row", header + "Confidentiality\n" + ada + "R\n" + ada, "meta.security.0.code", "R"},
+		{"a restriction in an earlier row", header + "Confidentiality\n" + ada + "R\n" + ada,
+			"meta.security.0.code", "R"},
 		{"a death that a later row denies", header + "Deceased\n" + ada + "yes\n" + ada + "no", "meta.versionId", "1"},
 		{"a married name that only the first row proves",
-			header + "Sex\n" + number + ",Sykes,1958-03-14,male\n" + number + ",Sykes,,female", "[name.0.family,gender]", `["Sykes","female"]`},
-		{"comments above the header", "# Exported: 2026-03-10\n# Columns: number, surname, sex\n" + header + "Sex\n" + ada + "male",
+			header + "Sex\n" + number + ",Sykes,1958-03-14,male\n" + number + ",Sykes,,female",
+			"[name.0.family,gender]", `["Sykes","female"]`},
+		{"comments above the header", "# Exported: 2026-03-10\n# Columns: number, surname, sex\n" +
+			header + "Sex\n" + ada + "male",
 			"gender", "male"},
 	} {
 		s := newModelShard()

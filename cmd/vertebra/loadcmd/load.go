@@ -86,7 +86,8 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 some lines were skipped.`,
 	flags.String("resume", "", "checkpoint file (default FILE.resume, or none for standard input)")
 	flags.String("token", "", "bearer token; prefer VERTEBRA_TOKEN, which does not appear in process lists")
 	flags.Bool("dry-run", false, "validate the file without loading it; with --grpc or credentials, also count the patients that would change")
-	flags.Bool("force", false, "apply every field of each record, even if it is unchanged or describes another person, to repair a wrong load")
+	flags.Bool("force", false,
+		"apply every field, even if it is unchanged or describes another person, to repair a wrong load")
 	addFileFlags(cmd)
 	flags.Int("batch", 256, "records per batch, up to 1000")
 	flags.Int("in-flight", 8, "maximum unacknowledged batches, up to 64")

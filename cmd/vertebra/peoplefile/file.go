@@ -64,8 +64,8 @@ type File struct {
 // sampleBytes is the maximum number of bytes examined to detect the format.
 const sampleBytes = 1 << 18
 
-// Open detects the format of r. It blocks until the first 4 KiB are available, or more for a table or a file that cannot
-// be read again.
+// Open detects the format of r. It blocks until the first 4 KiB are available, or more for a table or a file that
+// cannot be read again.
 func Open(r io.Reader, o Options) (*File, error) {
 	f := &File{options: o}
 	if o.TestNumbers {
