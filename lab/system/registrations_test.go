@@ -253,10 +253,19 @@ func checkMailboxSecrets(r commandRunner, node *process) {
 	}
 	testenv.Eventually(r.t, "the new password opens the mailbox", func() bool { return opens("second-secret") })
 
-	p := newTestProgram("VERTEBRA_OPERATOR_ADMIN=" + r.admin)
-	status := p.Run(r.t.Context(), strings.Fields("mailbox add BOX3 --ods A83008"))
-	if status != cli.ExitUsage || !strings.Contains(p.err.String(), "a password and a shared key are required") {
-		r.t.Errorf("a new mailbox without secrets: status %d: %s", status, p.err.String())
+	for _, c := range []struct{ arguments, stdin, want string }{
+		{"BOX3 --ods A83008", "", "a password and a shared key are required"},
+		{"BOX3", "password\nkey\n", "the ODS code of its owner is required"},
+		{"../BOX3 --ods A83008", "password\nkey\n", "1 to 40 letters and digits"},
+		{strings.Repeat("B", 2000) + " --ods A83008", "password\nkey\n", "1 to 40 letters and digits"},
+		{"BOX2 --ods RR8", "", "cannot be transferred"},
+	} {
+		p := newTestProgram("VERTEBRA_OPERATOR_ADMIN=" + r.admin)
+		p.Stdin = strings.NewReader(c.stdin)
+		status := p.Run(r.t.Context(), strings.Fields("mailbox add "+c.arguments))
+		if status != cli.ExitUsage || !strings.Contains(p.err.String(), c.want) {
+			r.t.Errorf("mailbox add %.40s: status %d: %s", c.arguments, status, p.err.String())
+		}
 	}
 }
 
