@@ -81,10 +81,30 @@ func newImportCase(t *testing.T, seed uint64) (c importCase) {
 				"_fuzzy-match=true&family="+family+"e&given="+pick(givens...)+"&birthdate="+birth)
 		}
 	}
-	for _, text := range []string{first.String(), table.String(), last.String()} {
+	for _, text := range cutAfterUnmerges(first.String(), table.String(), last.String()) {
 		c.files = append(c.files, cmdtest.WriteFile(t, text))
 	}
 	return c
+}
+
+// cutAfterUnmerges ends a file after each line that may undo a merge, so that a load can wait for its follow-up, which
+// would otherwise race with the next lines.
+func cutAfterUnmerges(texts ...string) (files []string) {
+	merged := map[string]bool{}
+	for _, text := range texts {
+		lines, from, mayUnmerge := slices.Collect(strings.Lines(text)), 0, false
+		for i, line := range lines {
+			number := gjson.Get(line, "resource.id").Str
+			mayUnmerge = mayUnmerge || merged[number]
+			merged[number] = merged[number] || strings.Contains(line, "supersededBy") ||
+				strings.Contains(line, "replaced-by")
+			if i == len(lines)-1 || mayUnmerge && gjson.Valid(lines[i+1]) {
+				files = append(files, strings.Join(lines[from:i+1], ""))
+				from, mayUnmerge = i+1, false
+			}
+		}
+	}
+	return files
 }
 
 var (
@@ -150,32 +170,19 @@ func (c importCase) responses(t *testing.T, node *process) (all []string) {
 	return all
 }
 
-// loadInOrder loads the files one line at a time, runs the duplicate checks, and returns the loader's output. After a
-// line that may undo a merge it runs the node's timers, because the follow-up would race with the next lines.
+// loadInOrder loads the files one line at a time, runs the duplicate checks, and returns the loader's output. It runs
+// the node's timers after each file.
 func (c importCase) loadInOrder(t *testing.T, node *process) (output string) {
 	advance := func(by string) {
 		if head, body := sandboxCall(t, node, "", http.MethodPost, "/sandbox/v1/clock", `{"advance":"`+by+`"}`); head[0] != '2' {
 			t.Fatalf("running the timers: %s %s", head, body)
 		}
 	}
-	w, merged := &pageWalk{t: t}, map[string]bool{}
+	w := &pageWalk{t: t}
 	for _, file := range c.files {
-		text, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
-		}
-		lines, from, mayUnmerge := slices.Collect(strings.Lines(string(text))), 0, false
-		for i, line := range lines {
-			number := gjson.Get(line, "resource.id").Str
-			mayUnmerge = mayUnmerge || merged[number]
-			merged[number] = merged[number] || strings.Contains(line, "supersededBy") || strings.Contains(line, "replaced-by")
-			if i == len(lines)-1 || mayUnmerge && gjson.Valid(lines[i+1]) {
-				piece := strings.Repeat("\n", from) + strings.Join(lines[from:i+1], "") // keeps the line numbers
-				_, out := w.run(piece, "load", "-", "--grpc", node.grpc, "--batch", "1", "--in-flight", "1")
-				output, from, mayUnmerge = output+strings.ReplaceAll(out, "standard input", file), i+1, false
-				advance("PT0.001S")
-			}
-		}
+		_, out := w.run("", "load", file, "--grpc", node.grpc, "--batch", "1", "--in-flight", "1")
+		output += out
+		advance("PT0.001S")
 	}
 	advance("PT1M")
 	return output
@@ -204,7 +211,7 @@ func compareImportWithLoad(t *testing.T, seed uint64) {
 	w.must("backup", "restore", archive, "--data", data, "--node-id", "n1", "--dc", "dc1", keys)
 	imported := startProcess(t, w.binary, "dev", "--patients", "0", "--data", data, keys)
 
-	// Of the warnings only the last is comparable, because each piece of the load warns of targets that come later.
+	// Of the warnings only the last is comparable, because the load of each file warns of targets that come later.
 	reports := func(output string) []string {
 		warnings := importWarnings.FindAllString(output, -1)
 		return append(slices.Sorted(slices.Values(importRejections.FindAllString(output, -1))), warnings[max(0, len(warnings)-1):]...)

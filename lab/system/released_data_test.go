@@ -125,6 +125,8 @@ var correctedValues = regexp.MustCompile(strings.Join([]string{
 	// A partial lastUpdated is completed to an instant, and a service's fullUrl is one that its finder can read.
 	`format-[12].zip //summary-care-record/\S+ body\S+meta.lastUpdated$`,
 	`format-4.zip //directory-of-services/\S+ body.entry.\d+.fullUrl$`,
+	// These patients were loaded without an identifier. The backfill that adds it gives them a new version.
+	`format-\d+.zip (//personal\S+R4)?/Patient(/99962000(00|19|27)|\?family=Siddiqui\S+) (etag|\S+meta.versionId)$`,
 	// Mailbox responses have only the national names.
 	`format-[1-9].zip //messageexchange/\w+ body.mailboxID$`,
 	`format-[1-9].zip //messageexchange/(endpointlookup|workflowsearch)/\S+ body.(queryID|results.\d+.(endpointType|address|description))$`,
