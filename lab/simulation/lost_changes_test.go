@@ -216,7 +216,8 @@ func (l *changeLog) check(m *machine) (untested []string) {
 	for _, x := range l.changes {
 		name, found := fmt.Sprintf("%s (request ID: %t)", x.kind, x.withID), entries[x.reason]
 		if !isOneEntry(found) {
-			l.t.Fatalf("%s has %d entries: %v", name, len(found), found)
+			l.t.Errorf("%s has %d entries: %v", name, len(found), found)
+			continue
 		}
 		operation := found[0].Get("subtype.0.code").Str
 		if x.kind == "an organisation" && !strings.HasSuffix(operation, fmt.Sprint(" A", x.number)) {
@@ -263,7 +264,7 @@ func TestEveryKindOfChangeHasOneAuditEntry(t *testing.T) {
 			l.send(after, lost)
 			w.sleep(20 * time.Second)
 			untested := l.check(other)
-			if len(untested) == 0 {
+			if len(untested) == 0 || t.Failed() {
 				break
 			}
 			if losses == mostLosses {
