@@ -171,7 +171,8 @@ func TestAnotherPersonsResultStaysOutOfAVeryRestrictedRecord(t *testing.T) {
 		for _, conclusion := range gjson.Get(found.Body.String(), "entry.#.resource.conclusion").Array() {
 			got = append(got, conclusion.Str)
 		}
-		if slices.Sort(got); strings.Join(got, " ") != want {
+		slices.Sort(got)
+		if strings.Join(got, " ") != want {
 			t.Errorf("%s finds %q, want %s: %.300s", persona, got, want, found.Body)
 		}
 	}

@@ -2,7 +2,6 @@ package demographics
 
 import (
 	"strings"
-	"time"
 
 	"github.com/tidwall/gjson"
 
@@ -91,12 +90,12 @@ func (n NewPatient) repeatsGivenNames(d index.Document) bool {
 
 // hasPhoneticName reports whether the new patient has the temporary name of an unidentified one.
 func (n NewPatient) hasPhoneticName() bool {
-	born, err := time.Parse("20060102", n.birth)
-	if err != nil {
+	if len(n.birth) != len("YYYYMMDD") {
 		return false
 	}
+	birth := n.birth[:4] + "-" + n.birth[4:6] + "-" + n.birth[6:]
 	name := matching.Name{Family: n.family, Given: spaced(n.given)}
-	d := matching.Details{Names: []matching.Name{name}, Birth: born.Format(time.DateOnly), Postcode: n.postcode}
+	d := matching.Details{Names: []matching.Name{name}, Birth: birth, Postcode: n.postcode}
 	return d.HasPhoneticName()
 }
 

@@ -100,7 +100,8 @@ func (s *Seed) statementOf(patient *fhir.Value) statement {
 		h[partRegister] = hashPair(hashValues(s.register.History), hashValues(s.register.Hidden))
 	}
 	if s.status.State != people.Live || s.statesValidity {
-		h.addText(partNumberStatus, fmt.Sprint(s.status.State, s.status.MergedInto, s.statesValidity, s.keepsMerge))
+		into, _ := s.Merges()
+		h.addText(partNumberStatus, fmt.Sprintf("%d %s %t %t", s.status.State, into, s.statesValidity, s.keepsMerge))
 	}
 	if patient.Get("birthDate") == nil { // it identifies the patient, so nothing clears it
 		stated &^= 1 << partBirthDate

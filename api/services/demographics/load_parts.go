@@ -76,7 +76,8 @@ func (p part) digestBytes() int {
 	switch p {
 	case partGender, partSecurity: // these are exact
 		return 1
-	case partTitle, partSuffix, partNameNotes, partAddressNotes, partTelecomNotes, partPracticeNotes:
+	case partTitle, partSuffix, partThirdLine, partFourthLine, partLastLines,
+		partNameNotes, partAddressNotes, partTelecomNotes, partPracticeNotes:
 		return 2
 	case partSurname, partHomePhone, partMobilePhone, partWorkPhone, partEmail, partPractice, partPharmacy, partDeath,
 		partNumberStatus:
