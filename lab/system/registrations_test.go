@@ -209,7 +209,7 @@ func checkRelatedSettings(r commandRunner, keys string) {
 	for _, step := range []struct{ command, stdin, path, want string }{
 		{"access issuer add https://new.example", "", "[provider]", `["cis2"]`},
 		{"access issuer add https://new.example --jwks " + keys, "", "[keys.#,keysUrl]", `[1]`},
-		{"access issuer add https://new.example --jwks-url https://k.example", "", "[keys.#,keysUrl]", `["https://k.example"]`},
+		{"access issuer add https://new.example --jwks-url https://k.test", "", "[keys.#,keysUrl]", `["https://k.test"]`},
 		{"access issuer add https://new.example --jwks " + keys, "", "[keys.#,keysUrl]", `[1]`},
 		{"access issuer add https://new.example --jwks=", "", "[keys.#,keysUrl]", `[]`},
 		// The systems that a changed list drops are free for another organisation.

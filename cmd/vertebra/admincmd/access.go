@@ -97,7 +97,7 @@ func accessPermissionCommand(o *adminapi.Operator) *cobra.Command {
 	}
 	const short = "Set the pointer types that an organisation may access through an application (none by default)"
 	cmd := cli.Command("permission API-KEY ORGANISATION", short, cobra.ExactArgs(2), run)
-	cmd.Long = short + ".\n\n" + keepsOthersHelp + " Without flags, the whole permission is revoked."
+	cmd.Long = short + ".\n\n" + keepsOthersHelp + "\nWithout flags, the whole permission is revoked."
 	set = newSettings(cmd.Flags())
 	types = set.list("type", "pointerTypes", "pointer type, as system|code; repeatable")
 	flags = set.list("flag", "permissions", "record locator permission, such as allow-all-pointer-types; repeatable")
@@ -140,7 +140,7 @@ func accessIssuerCommand(o *adminapi.Operator) *cobra.Command {
 	}
 	const short = "Register or update an identity provider; its keys default to OpenID Connect discovery"
 	add := cli.Command("add ISSUER", short, cobra.ExactArgs(1), run)
-	add.Long = short + ".\n\n" + keepsOthersHelp + " --jwks and --jwks-url replace each other."
+	add.Long = short + ".\n\n" + keepsOthersHelp + "\n--jwks and --jwks-url replace each other."
 	set = newSettings(add.Flags())
 	set.text("provider", "provider",
 		"token format: cis2 (healthcare workers, and the default for a new provider) or nhs-login (patients)")

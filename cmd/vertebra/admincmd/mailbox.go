@@ -32,7 +32,8 @@ func MailboxCommand(p *cli.Program) *cobra.Command {
 	return cmd
 }
 
-const mailboxAddHelp = `Register a mailbox, or update the one with the same ID. A new mailbox needs --ods and its secrets.
+const mailboxAddHelp = `Register a mailbox, or update the one with the same ID.
+A new mailbox needs --ods and its secrets.
 
 ` + keepsOthersHelp + `
 

@@ -12,8 +12,8 @@ import (
 )
 
 // keepsOthersHelp states the rule of every command that registers something.
-const keepsOthersHelp = `Only the settings that the flags name change, and the command prints the result. A list is replaced
-as a whole, and an empty value clears a setting.`
+const keepsOthersHelp = `Only the settings that the flags name change, and the command prints the result.
+A list is replaced as a whole, and an empty value clears a setting.`
 
 // settings binds the flags of a command to the JSON fields of a registration. A request has only the fields whose flags
 // were given, and the node merges them with the stored registration. No flag therefore has a default.

@@ -15,8 +15,8 @@ const maxNoise = 2
 // reports that differ by one patient would reveal that patient wherever a count is at the edge of its rounding.
 //
 // The noise of a count derives from a secret, the period, the criteria that select the count's patients, and the
-// members of the initial population. Repeating an audit therefore gives the same report, and cannot be averaged, but any
-// change of the question or of the patients asked about draws anew. The members of the other populations play no part:
+// members of the initial population. Repeating an audit therefore gives the same report, and cannot be averaged, but
+// any change of the criteria or of those members gives new noise. The members of the other populations play no part:
 // noise that followed the numerator would change exactly when the patient is in it.
 //
 // It holds a seed for each population. The nil noise changes nothing.
