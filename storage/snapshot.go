@@ -46,15 +46,14 @@ func (s *Shard) Snapshot() (*Snapshot, error) {
 	if s.dropped.Load() {
 		return nil, fmt.Errorf("%w: shard %d", ErrDropped, s.id)
 	}
-	bounds, installs := s.Bounds(), s.installs.Load()
+	bounds := s.Bounds()
 	out := &Snapshot{store: s.store, spans: replicatedSpans(s.id, bounds), bytes: partBytes}
 	ranges := make([]pebble.KeyRange, len(out.spans))
 	for i, r := range out.spans {
 		ranges[i] = r.keyRange()
 	}
-	out.db = s.db.NewEventuallyFileOnlySnapshot(ranges)
-	if s.installedSince(installs) {
-		return nil, errors.Join(fmt.Errorf("%w: shard %d is being replaced", ErrNotApplied, s.id), out.db.Close())
+	if out.db = s.openSnapshot(ranges); out.db == nil {
+		return nil, fmt.Errorf("%w: shard %d is being replaced", ErrNotApplied, s.id)
 	}
 	kept, err := out.readMeta(s.id)
 	if err != nil {
@@ -68,6 +67,17 @@ func (s *Shard) Snapshot() (*Snapshot, error) {
 		Index: kept.index, Term: kept.term, Time: kept.time, Floor: kept.floor,
 	}
 	return out, nil
+}
+
+// openSnapshot opens a snapshot of some ranges, or returns nil during an installation. Pebble panics if it excises a
+// range of a snapshot that still depends on a memtable, so one must not even be opened then.
+func (s *Shard) openSnapshot(ranges []pebble.KeyRange) *pebble.EventuallyFileOnlySnapshot {
+	s.opening.Lock()
+	defer s.opening.Unlock()
+	if s.installedSince(s.installs.Load()) {
+		return nil
+	}
+	return s.db.NewEventuallyFileOnlySnapshot(ranges)
 }
 
 // readMeta reads the shard's metadata from the snapshot, since the published values may be a batch ahead.

@@ -143,7 +143,12 @@ func (j *installation) installLayers() error {
 	}
 	shard.releaseAbsorbed()
 	shard.floor.Store(m.Index) // readers wait for the visible index to reach the floor
+	shard.opening.Lock()
 	shard.installs.Add(1)
+	shard.opening.Unlock()
+	if err := s.state.Flush(); err != nil { // the snapshots that are open then depend only on files
+		return s.failInstallation(shard, err)
+	}
 	if err := j.replace(layers); err != nil {
 		return s.failInstallation(shard, err)
 	}

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"context"
 	"errors"
 	"maps"
 	"strings"
@@ -283,4 +284,42 @@ func FuzzDecodeInstallation(f *testing.F) {
 			t.Errorf("the marker cannot be read back: %v", err)
 		}
 	})
+}
+
+// Snapshots are requested while the replica installs a copy and an erasure rewrites the store. Pebble must not panic.
+func TestSnapshotsDuringAnInstallation(t *testing.T) {
+	for round := range uint64(testenv.Size(16, 80)) {
+		r := newReplacement(t, round%8)
+		for _, scheduler := range r.to.store.schedulers {
+			scheduler.rewriting.Store(true)
+		}
+		ctx, stop := context.WithCancel(t.Context())
+		var disturbing sync.WaitGroup
+		repeat := func(step func() error) {
+			disturbing.Go(func() {
+				for ctx.Err() == nil {
+					if err := step(); err != nil && !errors.Is(err, ErrNotApplied) && ctx.Err() == nil {
+						t.Error(err)
+						return
+					}
+				}
+			})
+		}
+		repeat(func() error { return rewriteSpan(ctx, r.to.store.state, allKeys()) })
+		for range 4 {
+			repeat(func() error {
+				snapshot, err := r.to.shard.Snapshot()
+				if err != nil {
+					return err
+				}
+				return snapshot.Close()
+			})
+		}
+		err := r.commit()
+		stop()
+		disturbing.Wait()
+		must(t, err)
+		sameContents(t, sharedContents(t, r.to), r.after)
+		r.to.close(t)
+	}
 }
