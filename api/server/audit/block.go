@@ -131,12 +131,20 @@ func decodeLines(b Block, plain []byte, before Line, decode func(*record.Decoder
 	return b, nil
 }
 
-// EqualsEncoded reports whether a stored body has the same lines as b, in any encoding version.
-func (b *Block) EqualsEncoded(body []byte) bool {
-	kept, err := DecodeBlock(body)
-	return err == nil && kept.Log == b.Log && slices.EqualFunc(kept.Lines, b.Lines, func(k, l Line) bool {
-		return k.Number == l.Number && k.Time == l.Time && bytes.Equal(k.entry, l.entry)
+// Without returns b without the lines that another block of its log has too. It does not change b's lines.
+func (b Block) Without(other Block) Block {
+	if other.Log != b.Log {
+		return b
+	}
+	byNumber := make(map[uint64]Line, len(other.Lines))
+	for _, l := range other.Lines {
+		byNumber[l.Number] = l
+	}
+	b.Lines = slices.DeleteFunc(slices.Clone(b.Lines), func(l Line) bool {
+		kept, found := byNumber[l.Number]
+		return found && kept.Time == l.Time && bytes.Equal(kept.entry, l.entry)
 	})
+	return b
 }
 
 // Query selects audit entries by time, and optionally by patient or user.

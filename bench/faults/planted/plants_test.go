@@ -422,7 +422,7 @@ func plants() []plant {
 		},
 		{
 			name:  "an audit block that is shipped again is stored again",
-			edits: []edit{{"api/server/audit/archive/ship.go", "taken = found && !b.block.EqualsEncoded(old.Body)", "taken = found && len(old.Body) > 0"}},
+			edits: []edit{{"api/server/audit/block.go", "if other.Log != b.Log {", "if true {"}},
 			audit: true,
 		},
 		{

@@ -36,12 +36,13 @@ type formerLogs struct {
 	cluster backend.Cluster
 	// current is the node's own log.
 	current *audit.Log
+	objects *archive.Objects
 	log     *slog.Logger
 }
 
 func (f formerLogs) ship(ctx context.Context, disk storage.FS, dir string) (name string, err error) {
 	o := audit.Options{FS: AuditFS{disk}, Dir: dir, Random: rand.Reader, Now: time.Now, Logger: f.log}
-	return archive.ShipFormer(ctx, f.cluster, o, f.current.Retention())
+	return archive.ShipFormer(ctx, f.cluster, o, f.current.Retention(), f.objects)
 }
 
 // shipSetAside ships the logs that a recovery or a repair has moved into the data directory's damaged folder.

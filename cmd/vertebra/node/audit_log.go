@@ -59,6 +59,7 @@ func openAuditLog(
 	shipping, stop := context.WithCancel(context.Background())
 	a.stop = stop
 	a.shipper = services.NewShipper(over, log, with.Log)
+	a.former.objects = a.shipper.Objects
 	a.shipper.Keep, a.shipper.KeepLocal = s.AuditRetention, s.AuditLocal
 	a.shipper.Before = func(ctx context.Context) { a.former.shipSetAside(ctx, node.Disk(), s.Data) }
 	a.work.Go(func() { a.shipper.Run(shipping) })

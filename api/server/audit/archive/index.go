@@ -186,24 +186,13 @@ func (s *PendingStep) Finish(v record.Reader, now time.Time) (record.Mutation, e
 	return m, err
 }
 
-// putBlock writes a block so that its home's index cannot miss it, unless it has been sealed already. It creates the
-// index if there is none.
+// putBlock writes a block so that its home's index cannot miss it. It creates the index if there is none.
 func (s *Shipper) putBlock(tx *txn.Tx, b *addressedBlock, block record.Write) error {
 	indexed, found, err := tx.Get(audit.IndexKey(tx.Subject()))
-	var header audit.IndexHeader
-	if found {
-		header, err = audit.DecodeIndexHeader(indexed)
-	}
 	if err != nil {
 		return err
 	}
 	end := b.block.End()
-	if header.Chained && end.Unix() <= header.Closed {
-		_, sealed, err := newVolumeFinder(tx.Untracked(), b.subject).find(audit.FoundBlock{Key: block.Key, Time: end.Unix()})
-		if sealed || err != nil {
-			return err
-		}
-	}
 	block.Attributes = s.Log.ClusterKeys().SignBlock(block.Key, block.Body, end.Add(s.Keep))
 	writes := []record.Write{block}
 	switch {

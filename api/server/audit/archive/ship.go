@@ -18,7 +18,6 @@ import (
 	"vertebra/api/server/audit"
 	"vertebra/api/server/backend"
 	"vertebra/storage/record"
-	"vertebra/storage/record/prefetch"
 )
 
 const (
@@ -324,32 +323,6 @@ func (s *Shipper) blocks(r *round, lines []audit.Line) (map[homeID][]addressedBl
 		}
 	}
 	return all, nil
-}
-
-// writeBlock stores a block unless an earlier attempt already did. The key may instead hold a different block, because
-// a truncated or lost log reuses sequence numbers. It then tries another Part.
-func (s *Shipper) writeBlock(ctx context.Context, b addressedBlock) error {
-	ctx, cancel := context.WithTimeout(ctx, shipTimeout)
-	defer cancel()
-	for taken := true; taken; b.block.Part += audit.PartStride {
-		write, err := b.block.Write(b.subject, s.Keep)
-		if err != nil {
-			return err
-		}
-		hint := &prefetch.Hint{Keys: []record.Key{write.Key, audit.IndexKey(b.subject)}}
-		err = backend.Update(prefetch.With(ctx, hint), s.Cluster, b.subject, func(tx *txn.Tx) error {
-			old, found, err := tx.Get(write.Key)
-			taken = found && !b.block.EqualsEncoded(old.Body)
-			if err != nil || found {
-				return err
-			}
-			return s.putBlock(tx, &b, write)
-		})
-		if err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // anchor syncs the log and records its end in the control group, so that truncation or replacement can be detected.

@@ -16,8 +16,11 @@ import (
 var ErrMemberLog = errors.New("the log's node is still a member of the cluster: start it, or remove it first")
 
 // ShipFormer ships the rest of the log in o.Dir, whose node has left the cluster or has a new identity, and returns the
-// log's name. It ignores o.Name, retries until ctx is done, and may be repeated. keep is the retention of the entries.
-func ShipFormer(ctx context.Context, c backend.Cluster, o audit.Options, keep time.Duration) (name string, err error) {
+// log's name. It ignores o.Name, retries until ctx is done, and may be repeated. keep is the retention of the entries,
+// and objects is as in a [Shipper].
+func ShipFormer(
+	ctx context.Context, c backend.Cluster, o audit.Options, keep time.Duration, objects *Objects,
+) (name string, err error) {
 	stored, err := audit.Inspect(o.FS, o.Dir)
 	if err != nil {
 		return "", err
@@ -39,7 +42,7 @@ func ShipFormer(ctx context.Context, c backend.Cluster, o audit.Options, keep ti
 		return o.Name, err
 	}
 	// The anchor stays as it is, because this may be a copy of the log, and the original must still verify.
-	s := &Shipper{Cluster: c, Log: log, Keep: keep, Logger: o.Logger}
+	s := &Shipper{Cluster: c, Log: log, Keep: keep, Objects: objects, Logger: o.Logger}
 	for {
 		_, err := s.advance(ctx, true)
 		if s.completeTo.Load() > 0 {

@@ -35,18 +35,18 @@ func TestShippingAFormerLog(t *testing.T) {
 	o := audit.Options{
 		FS: apitest.Files{}, Dir: dir, Random: rand.Reader, Now: time.Now, Logger: slog.New(slog.DiscardHandler),
 	}
-	_, err := archive.ShipFormer(t.Context(), withMember{over, "n1@ab"}, o, retention)
+	_, err := archive.ShipFormer(t.Context(), withMember{over, "n1@ab"}, o, retention, nil)
 	if !errors.Is(err, archive.ErrMemberLog) || shipped.Load() != 1 {
 		t.Fatalf("for a member: %v, and %d entries in the shards", err, shipped.Load())
 	}
 	for range 2 {
-		name, err := archive.ShipFormer(t.Context(), withMember{over, "n1@cd"}, o, retention)
+		name, err := archive.ShipFormer(t.Context(), withMember{over, "n1@cd"}, o, retention, nil)
 		if err != nil || name != "n1@ab" || shipped.Load() != 3 {
 			t.Fatalf("log %q: %v, and %d entries in the shards, want 3", name, err, shipped.Load())
 		}
 	}
 	o.Dir = t.TempDir()
-	if _, err := archive.ShipFormer(t.Context(), over, o, retention); !errors.Is(err, audit.ErrNoLog) {
+	if _, err := archive.ShipFormer(t.Context(), over, o, retention, nil); !errors.Is(err, audit.ErrNoLog) {
 		t.Errorf("for an empty directory: %v", err)
 	}
 }
@@ -77,7 +77,7 @@ func TestShippingAFormerLogAfterARestore(t *testing.T) {
 		o := audit.Options{
 			FS: apitest.Files{}, Dir: dir, Random: rand.Reader, Now: time.Now, Logger: slog.New(slog.DiscardHandler),
 		}
-		must(archive.ShipFormer(t.Context(), restored, o, retention))
+		must(archive.ShipFormer(t.Context(), restored, o, retention, nil))
 		if shipped.Load() != 4 {
 			t.Errorf("with %d entries in the backup, the shards have %d of 4", before, shipped.Load())
 		}
