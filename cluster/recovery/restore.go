@@ -59,6 +59,8 @@ type RestoreOptions struct {
 	// Drop lists tables of the control group to empty, and Set records to write to it.
 	Drop []record.Table
 	Set  map[record.Key][]byte
+	// Unused means that no cluster has ever run on the backup, so that there are no lost versions to leave room for.
+	Unused bool
 	// If Later is nil, the cluster is restored exactly as it was.
 	Later *LaterChanges
 	// If set, OnShardLoaded is called for each loaded shard, possibly concurrently.
@@ -81,8 +83,7 @@ func Restore(ctx context.Context, r RestoreOptions) (err error) {
 	if err != nil {
 		return err
 	}
-	// An import has no history to lose, unless a cluster that began with it has left a backup.
-	if !r.Moment.Backup.Imported || era > 1 {
+	if !r.Unused {
 		era = max(era, record.FirstEraAfterLoss)
 	}
 	of := fmt.Sprintf("the cluster %s at %s", r.Moment.Backup.Cluster, archive.Stamp(cut.Time))

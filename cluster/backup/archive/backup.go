@@ -53,8 +53,6 @@ type Backup struct {
 	Bases int `json:"bases"`
 	// Key is the oldest key version that the backup needs, or 0 if it is not encrypted.
 	Key uint32 `json:"key,omitempty"`
-	// Imported means that an import has written the backup, so that no cluster has run before it.
-	Imported bool `json:"imported,omitempty"`
 	// Verified records how far each chain has been read back, by the chain's name. The next backup reads a chain that
 	// is not listed in full.
 	Verified map[string]VerifiedChain `json:"verified,omitempty"`

@@ -107,7 +107,7 @@ func (j *job) commit(ctx context.Context) (archive.Backup, error) {
 		return archive.Backup{}, err
 	}
 	backup := archive.Backup{
-		ID: s.Backup, Cluster: s.Cluster, Cut: cut, Imported: true,
+		ID: s.Backup, Cluster: s.Cluster, Cut: cut,
 		Bytes: stored.Load(), Added: stored.Load(), Bases: len(manifests), Key: s.Key,
 	}
 	return backup, j.Archive.Cluster(s.Cluster).PutBackup(ctx, backup)

@@ -84,7 +84,7 @@ func importSynthetic(ctx context.Context, p *cli.Program, s node.Settings) (err 
 	// An interrupt lets the restore finish, because it could not be resumed without the archive.
 	err = recovery.Restore(context.WithoutCancel(ctx), recovery.RestoreOptions{
 		Archive: a, Moment: archive.Moment{Backup: summary.Backup, Cut: summary.Backup.Cut},
-		Dir: s.Data, Keys: keys, NodeID: s.NodeID, DataCentre: s.DataCentre,
+		Dir: s.Data, Keys: keys, NodeID: s.NodeID, DataCentre: s.DataCentre, Unused: true,
 	})
 	if err != nil {
 		return err
