@@ -66,6 +66,7 @@ func (n *Node) ConfigureSearch(c cluster.Config) cluster.Config {
 func (n *Node) Configure(c cluster.Config) cluster.Config {
 	c = n.ConfigureSearch(c)
 	n.outbox.SetLog(c.Logger)
+	n.outbox.IsCopy = func() bool { return n.Opened() && n.edge.Load().Deliverer.Cluster.IsCopy() }
 	c.Outbox, c.Follow, c.TaskKind = n.outbox.Rules(), n.outbox.Followers(), n.outbox.Kind
 	n.followers.addTo(c.Follow)
 	c.Timers = mergeMaps(c.Timers, tokens.Timers(), archive.Timers())

@@ -31,8 +31,8 @@ func comeBack(t testing.TB, was *cluster.Node, other *cluster.Node) *cluster.Nod
 	return n
 }
 
-// A node with a rolled-back disk and a node that was down form a majority that lacks acknowledged writes. The third
-// node reports the divergence, saves a copy, and adopts the majority's state.
+// A node with a rolled-back disk and a node that was down form a majority that lacks acknowledged writes. No stamp
+// shows that. The third node reports the divergence, saves a copy, and adopts the majority's state.
 func TestADivergedReplicaIsReplaced(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		nodes := StartCluster(t, 3, func(c *cluster.Config) { c.Shards = 1 })
@@ -60,6 +60,8 @@ func TestADivergedReplicaIsReplaced(t *testing.T) {
 		if err := os.CopyFS(n3.Config().Dir, os.DirFS(backup)); err != nil {
 			t.Fatal(err)
 		}
+		forgetStamp(t, n1, n3)
+		forgetStamp(t, n2, n3)
 		n2 = comeBack(t, n2, n1)
 		n3 = comeBack(t, n3, n2)
 		AwaitReady(t, n2)

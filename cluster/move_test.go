@@ -247,6 +247,7 @@ func TestCrashDuringBootstrap(t *testing.T) {
 		CloseNode(t, nodes[2])
 		for i := range 2 {
 			CloseNode(t, nodes[i])
+			forgetStamp(t, nodes[i], nodes[2]) // a node that crashes so early has shown none
 			nodes[i] = restart(t, nodes[i], one, []*cluster.Node{nodes[1-i]})
 		}
 		AwaitReady(t, nodes[0])

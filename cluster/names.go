@@ -122,6 +122,7 @@ var (
 	ErrNotAdmitted   = control.ErrNotAdmitted
 	ErrNotStandalone = control.ErrNotStandalone
 	ErrRemoved       = control.ErrRemoved
+	ErrReverted      = control.ErrReverted
 	ErrTooOld        = control.ErrTooOld
 )
 

@@ -59,7 +59,8 @@ type Node struct {
 // the node.
 //
 // Start returns [ErrDamaged] if data on disk is corrupt. The next start then recovers the data from other nodes, if
-// there are any.
+// there are any. It returns [ErrReverted] once it has given up a directory that is older than another node has seen it.
+// The next start then rejoins with an empty one.
 func Start(starting context.Context, config Config) (_ *Node, err error) {
 	config, err = config.withDefaults()
 	if err != nil {
@@ -83,7 +84,12 @@ func Start(starting context.Context, config Config) (_ *Node, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := n.control.Connect(starting, placement.Server(n.identity), mayBootstrap, n.finishRestore); err != nil {
+	home, err := n.dir.Home()
+	if err != nil {
+		return nil, err
+	}
+	err = n.control.Connect(starting, placement.Server(n.identity), home, mayBootstrap, n.finishRestore)
+	if err != nil {
 		return nil, err
 	}
 	n.table.InitRoutes(n.BootstrapInfo().Shards)

@@ -122,6 +122,8 @@ func (n *Node) controlConfig() control.Config {
 		// Without leases a write does not wait for the farthest replica, as the planner's costs assume.
 		SpreadLeaders: c.SpreadLeaders || !c.ReadLeases,
 
+		SetAside: func(reason string) error { return n.dir.SetAside(reason) },
+
 		Load: func() membership.Load { return n.watchdog.latest() },
 		Open: func(ctx context.Context, req control.OpenRequest) error { return n.replicas.openEmpty(ctx, req) },
 
@@ -173,7 +175,8 @@ func (n *Node) notices() (notices []placement.Problem) {
 	for _, text := range n.jobs.Backlogs.DeliveryNotes() {
 		notices = append(notices, placement.Problem{Severity: placement.Note, Text: text})
 	}
-	return slices.Concat(notices, n.logNotices(), n.jobs.CollectionNotices(), clockNotices(n.table), n.dir.DivergedCopies())
+	return slices.Concat(notices, n.logNotices(), n.jobs.CollectionNotices(), clockNotices(n.table),
+		n.dir.DivergedCopies(), n.control.Disputes())
 }
 
 // logNotices returns a note for each reason why the node has given up the log for an absent member of some shards.

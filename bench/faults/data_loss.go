@@ -1,6 +1,7 @@
 package faults
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"os"
@@ -87,11 +88,60 @@ func (f *rollBackData) heal(ctx context.Context, l *Lab) error {
 	if err := Sleep(ctx, othersCatchUp); err != nil {
 		return errors.Join(err, f.node.Start())
 	}
-	if err := errors.Join(os.RemoveAll(f.node.DataPath()), os.Rename(f.copied, f.node.DataPath()), f.node.Start()); err != nil {
+	if err := errors.Join(os.RemoveAll(f.node.DataPath()), os.Rename(f.copied, f.node.DataPath())); err != nil {
+		return err
+	}
+	// A node that finds its directory reverted exits once to set it aside, and may have exited before to get that far.
+	for range 2 {
+		exited, err := f.runUntilHealthy(ctx, l)
+		if err != nil {
+			return err
+		}
+		if !exited {
+			return nil
+		}
+	}
+	if err := f.node.Start(); err != nil {
 		return err
 	}
 	_ = l.WaitHealthy(ctx, replaceTimeout)
 	return nil
+}
+
+// runUntilHealthy starts the node, and waits until the cluster is healthy or the node exits. Only an exit that blames a
+// reverted directory is excused.
+func (f *rollBackData) runUntilHealthy(ctx context.Context, l *Lab) (exited bool, err error) {
+	logged, err := os.Stat(f.node.logPath())
+	if err != nil {
+		return false, err
+	}
+	if err := f.node.Start(); err != nil {
+		return false, err
+	}
+	p := f.node.allowExit()
+	if p == nil {
+		return false, f.node.exitError()
+	}
+	running, stop := context.WithCancel(ctx)
+	defer stop()
+	go func() {
+		select {
+		case <-p.Done():
+			stop()
+		case <-running.Done():
+		}
+	}()
+	_ = l.WaitHealthy(running, replaceTimeout)
+	log, err := os.ReadFile(f.node.logPath())
+	if err != nil {
+		return false, err
+	}
+	exited = !p.Running()
+	reverted := bytes.Contains(log[min(logged.Size(), int64(len(log))):], []byte("was reverted or cloned"))
+	f.node.mu.Lock()
+	defer f.node.mu.Unlock()
+	p.killed = exited && reverted
+	return exited, nil
 }
 
 // othersCatchUp is long enough for the entries that the killed node acknowledged to reach all other nodes.

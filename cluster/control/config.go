@@ -44,6 +44,8 @@ type Config struct {
 	Stalled func() time.Duration
 	// ConfigureTransport installs the node's handlers in the transport configuration.
 	ConfigureTransport func(*transport.Config)
+	// SetAside makes the next start move all data aside, for the given reason.
+	SetAside func(reason string) error
 	// Open opens an empty replica for a move.
 	Open func(context.Context, OpenRequest) error
 }

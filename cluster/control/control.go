@@ -65,7 +65,7 @@ func New(h *shard.Host, router *requests.Router, all *jobs.Supervisor, c Config)
 	g.Monitor = newMonitor(h, t, directory, peers, c.Stalled)
 	*peers = Connections{host: h, directory: directory, gossiping: make(chan struct{})}
 
-	g.startup = newStartup(h, directory, peers, c, g.fatal)
+	g.startup = newStartup(h, t, directory, peers, c, g.fatal)
 	g.Versions = newVersions(g.records, directory, peers, h.Clock.Base, c.Knows, c.HoldVersion)
 	g.registration = newRegistration(router, directory, peers, g.startup, g.Versions, h.ReadLeases, g.fatal)
 
@@ -101,6 +101,7 @@ func (g *Control) StartLoops() {
 	}
 	g.startup.rejoinGossip(g.Host.Background.Ctx) // now including the addresses in the control group
 	g.Monitor.start()
+	g.Host.Background.Run(func() { g.startup.witness.run(g.Host.Background.Ctx) })
 	g.Host.Background.Run(func() { g.measureLoop(g.Host.Background.Ctx) })
 	if g.config.Exchange != nil {
 		g.Host.Background.Run(func() { g.exchangeLoop(g.Host.Background.Ctx, g.config.Exchange) })

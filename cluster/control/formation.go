@@ -58,12 +58,12 @@ func (g *Control) BootstrapInfo() BootstrapInfo {
 
 // Connect rejoins or joins a cluster or, if mayBootstrap is set, may bootstrap one with the expected nodes. Without a
 // Network, the node forms a cluster of one. If the data directory has a share of a restore, Connect waits for the other
-// restored nodes instead, and then calls finish.
+// restored nodes instead, and then calls finish. home identifies the directory's files; see [Control.IsCopy].
 func (g *Control) Connect(
-	ctx context.Context, identity placement.Server, mayBootstrap bool, finish FinishRestore,
+	ctx context.Context, identity placement.Server, home string, mayBootstrap bool, finish FinishRestore,
 ) error {
 	g.Host.Server = identity.String()
-	return g.startup.connect(ctx, identity, mayBootstrap, finish)
+	return g.startup.connect(ctx, identity, home, mayBootstrap, finish)
 }
 
 // FinishRestore stores the changes of [RestoreShare.Found] in the data directory.
@@ -84,6 +84,7 @@ type startup struct {
 	config    Config
 	fatal     *fatalError
 	releases  *releaseGate
+	witness   *witness
 
 	identity placement.Server
 	formed   formation
@@ -94,17 +95,21 @@ type startup struct {
 
 func newStartup(
 	host *shard.Host,
+	table *shard.Table,
 	directory *Directory,
 	peers *Connections,
 	config Config,
 	fatal *fatalError,
 ) *startup {
 	releases := &releaseGate{host: host, peers: peers, fatal: fatal, supports: config.Knows}
-	return &startup{host: host, directory: directory, peers: peers, config: config, fatal: fatal, releases: releases}
+	return &startup{
+		host: host, directory: directory, peers: peers, config: config, fatal: fatal, releases: releases,
+		witness: &witness{host: host, table: table, peers: peers, fatal: fatal},
+	}
 }
 
 func (s *startup) connect(
-	ctx context.Context, identity placement.Server, mayBootstrap bool, finish FinishRestore,
+	ctx context.Context, identity placement.Server, home string, mayBootstrap bool, finish FinishRestore,
 ) error {
 	s.identity = identity
 	if s.config.Network != nil && !mayBootstrap {
@@ -131,6 +136,9 @@ func (s *startup) connect(
 		}
 		formed.Parent, formed.Unstarted = s.restore.share.Parent, true
 	}
+	if err := s.witness.load(home, known || isShare); err != nil {
+		return err
+	}
 	if c := s.config.Network; c != nil {
 		if err := s.openGossip(ctx, c, known || isShare, formed); err != nil {
 			return err
@@ -138,6 +146,9 @@ func (s *startup) connect(
 		if err := s.openTransport(c); err != nil {
 			return err
 		}
+	}
+	if err := s.checkDirectory(ctx); err != nil {
+		return err
 	}
 	if isShare {
 		formed, err = s.formRestored(ctx, finish)
@@ -159,6 +170,9 @@ func (s *startup) connect(
 			return err
 		}
 		s.announce()
+	}
+	if s.config.Network == nil { // the loop that stamps would store it
+		return s.witness.save()
 	}
 	return nil
 }
@@ -252,6 +266,7 @@ func (s *startup) formWith(ctx context.Context, c *Network) (formation, error) {
 
 func (s *startup) bootstrap(members []membership.Member) formation {
 	formed := formation{Shards: s.config.Shards, Settings: s.config.Settings}
+	s.witness.becomeOriginal()
 	var ids []string
 	for _, m := range members {
 		formed.Founders = append(formed.Founders, founderOf(m))

@@ -97,6 +97,7 @@ func (s *startup) openTransport(c *Network) (err error) {
 	}
 	s.config.ConfigureTransport(&config)
 	s.serveRestored(&config)
+	s.witness.serve(&config)
 	s.peers.Transport, err = transport.Open(config)
 	s.peers.connectable.Store(err == nil)
 	return err

@@ -30,7 +30,7 @@ func alone(t *testing.T) *Control {
 	all := jobs.New(router, h, jobs.Config{})
 	g := New(h, router, &all, Config{Knows: versions.Newest, Shards: 1, Notices: func() []placement.Problem { return nil }})
 	h.SetCluster(&g.Connections, &g.Directory)
-	if err := g.Connect(t.Context(), placement.Server{Node: "n1", Incarnation: "a"}, true, nil); err != nil {
+	if err := g.Connect(t.Context(), placement.Server{Node: "n1", Incarnation: "a"}, "home", true, nil); err != nil {
 		t.Fatal(err)
 	}
 	r, err := table.Shards()[0].OpenReplica(all.Begin, g)

@@ -54,15 +54,24 @@ func (d *Dir) ReportDamage(subdir, file, reason string) {
 		return
 	}
 	d.host.Background.Run(func() {
-		raw, err := json.Marshal(corrupt)
-		if err == nil {
-			err = storage.WriteFile(d.below, filepath.Join(d.config.Dir, damageNote), raw)
-		}
-		if err != nil {
+		if err := d.writeDamageNote(corrupt); err != nil {
 			d.host.Log.Error("cannot record the corruption", "error", err)
 		}
 		d.config.Fail(fmt.Errorf("%w: %s: %s", ErrDamaged, file, reason))
 	})
+}
+
+// SetAside makes the next start treat the directory as one with a corrupt log, because it has lost votes too.
+func (d *Dir) SetAside(reason string) error {
+	return d.writeDamageNote(damage{storage.LogDir, d.config.Dir, reason, d.host.Clock.Base.Now()})
+}
+
+func (d *Dir) writeDamageNote(corrupt damage) error {
+	raw, err := json.Marshal(corrupt)
+	if err != nil {
+		return err
+	}
+	return storage.WriteFile(d.below, filepath.Join(d.config.Dir, damageNote), raw)
 }
 
 // WrapIfDamaged wraps err in ErrDamaged if corruption has been detected.

@@ -43,6 +43,8 @@ const (
 	KindSecondCluster Kind = "second_cluster"
 	// KindDiverged means that a node has kept writes that its shards have lost.
 	KindDiverged Kind = "diverged"
+	// KindReverted means that two nodes reject each other, because a directory is older than the other has seen it.
+	KindReverted Kind = "reverted"
 	// KindCertificateFile means that a node cannot use all of a certificate, CRL or key file.
 	KindCertificateFile Kind = "certificate_file"
 	// KindCertificateExpiry means that a certificate or CRL expires soon.
@@ -75,7 +77,7 @@ func Kinds(severity Severity) []Kind {
 	}
 	return []Kind{
 		KindShardDegraded, KindNodeDown, KindCentreDown, KindReadOnly, KindDiskStalled, KindVoterBehind, KindClock,
-		KindLinkCut, KindLinkNarrow, KindPlacementBlocked, KindMoveHeld, KindSecondCluster, KindDiverged,
+		KindLinkCut, KindLinkNarrow, KindPlacementBlocked, KindMoveHeld, KindSecondCluster, KindDiverged, KindReverted,
 		KindCertificateFile, KindCertificateExpiry, KindBackupFailed, KindBackupBehind, KindBackupVerification,
 		KindBackupNotPruned, KindBackupArchive, KindErasure, KindAuditArchive, KindSearchIndex, KindOther,
 	}

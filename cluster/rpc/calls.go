@@ -66,6 +66,8 @@ const (
 	CallHolders byte = 49
 	// CallTables fetches the log index from which some tables of the control group have not changed.
 	CallTables byte = 50
+	// CallStamp shows a peer how far the caller's data directory has come; see package stamps.
+	CallStamp byte = 51
 )
 
 // MaxCallBytes limits an RPC message. It fits the largest record with its metadata.
@@ -82,6 +84,8 @@ func CallName(kind byte) string {
 		return "holders"
 	case CallTables:
 		return "tables"
+	case CallStamp:
+		return "stamp"
 	case CallCopy:
 		return "copy"
 	case CallPropose:

@@ -68,10 +68,10 @@ func TestMessagesSurviveTheWire(t *testing.T) {
 	now, gotNowAnswer := raft.TimeoutNowResponse{RPCHeader: h}, raft.TimeoutNowResponse{}
 	check(&now, &gotNowAnswer, decodeTimeoutNowResponse(encodeTimeoutNowResponse(nil, &now), from, &gotNowAnswer))
 
-	greeted := greeting{1, 1, classStream, "c", Peer{"a", "1"}, Peer{"b", "2"}, "host:1", 7}
+	greeted := greeting{1, 1, classStream, "c", Peer{"a", "1"}, Peer{"b", "2"}, "host:1", 7, "note"}
 	gotGreeting, err := decodeGreeting(greeted.encode())
 	check(greeted, gotGreeting, err)
-	resp := response{crossed, 1, Peer{"b", "2"}, "host:2", 7}
+	resp := response{crossed, 1, Peer{"b", "2"}, "host:2", 7, "note"}
 	gotResponse, err := decodeResponse(resp.encode())
 	check(resp, gotResponse, err)
 	seen := []VisibleIndex{{1, 2, 3, 4, 5}, {1 << 31, 1 << 62, 7, 0, 0}}
@@ -175,7 +175,7 @@ func FuzzDecode(f *testing.F) {
 	f.Add(encodeAppend(nil, full, 7, 2, full.Entries))
 	f.Add(encodeVote(nil, &raft.RequestVoteRequest{Term: 9, LastLogIndex: 1 << 50}))
 	f.Add(encodeSnapshot(nil, &raft.InstallSnapshotRequest{Configuration: []byte("c"), Size: 9}))
-	f.Add(greeting{1, 1, classFrames, "c", Peer{"a", "1"}, Peer{"b", "2"}, "x", 7}.encode())
+	f.Add(greeting{1, 1, classFrames, "c", Peer{"a", "1"}, Peer{"b", "2"}, "x", 7, "note"}.encode())
 	f.Add(encodeVisible(nil, VisibleIndex{1, 2, 3, 4, 5}))
 	f.Add(endFrame(append(beginFrame(nil, kindPiece, 0, 1), endFrame(beginFrame(nil, kindPing, 0, 0), 0)...), 0))
 	f.Fuzz(func(t *testing.T, data []byte) {

@@ -22,6 +22,10 @@ type Config struct {
 	// LowestVersion, if set, returns the lowest protocol version that a peer may use, and advice for the operator of one
 	// that cannot. It must not block. Call [Node.CloseOutdated] when the result rises.
 	LowestVersion func() (lowest byte, advice string)
+	// If set, HandshakeNote returns up to 3 KiB for a peer's CheckHandshakeNote, whose error rejects the connection. Both
+	// ends check every handshake, and a rejection has a note too. A peer without HandshakeNote sends an empty one.
+	HandshakeNote      func(to Peer) []byte
+	CheckHandshakeNote func(from Peer, note []byte) error
 
 	// Listener accepts incoming connections and is closed with the node. If nil, the node only dials.
 	Listener net.Listener
@@ -128,6 +132,12 @@ func (c Config) withDefaults() Config {
 	c.Version = max(c.Version, 1)
 	if c.LowestVersion == nil {
 		c.LowestVersion = func() (byte, string) { return 1, "" }
+	}
+	if c.HandshakeNote == nil {
+		c.HandshakeNote = func(Peer) []byte { return nil }
+	}
+	if c.CheckHandshakeNote == nil {
+		c.CheckHandshakeNote = func(Peer, []byte) error { return nil }
 	}
 	l, t := &c.Limits, &c.Timing
 	setDefault(&l.FrameBytes, 8<<20)

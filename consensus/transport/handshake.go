@@ -19,7 +19,7 @@ import (
 // A handshake message is: "VTBR" | payload length (2 bytes) | payload.
 const (
 	magic        = "VTBR"
-	maxHandshake = 4 << 10
+	maxHandshake = 4 << 10 // as in every release
 )
 
 // class is the purpose of a connection.
@@ -40,6 +40,8 @@ type greeting struct {
 	address         string
 	// If set, attempt identifies the dial among those of the sender.
 	attempt uint64
+	// note is that of Config.HandshakeNote.
+	note string
 }
 
 func (g greeting) encode() []byte {
@@ -47,7 +49,7 @@ func (g greeting) encode() []byte {
 	for _, s := range []string{g.cluster, g.from.Node, g.from.Incarnation, g.to.Node, g.to.Incarnation, g.address} {
 		b = appendBytes(b, []byte(s))
 	}
-	return binary.AppendUvarint(b, g.attempt)
+	return appendBytes(binary.AppendUvarint(b, g.attempt), []byte(g.note))
 }
 
 func decodeGreeting(data []byte) (greeting, error) {
@@ -58,6 +60,9 @@ func decodeGreeting(data []byte) (greeting, error) {
 	g.address = string(b.bytes())
 	if len(b.rest) > 0 {
 		g.attempt = b.uint()
+	}
+	if len(b.rest) > 0 {
+		g.note = string(b.bytes())
 	}
 	if b.err == nil && (!g.from.valid() || g.address == "" || len(g.address) > maxName) {
 		b.fail("greeting")
@@ -77,11 +82,12 @@ const (
 	wrongVersion         // no version in common
 	crossed              // both dialled; the other connection is kept
 	full                 // too many peers or streams
+	disputed             // Config.CheckHandshakeNote has rejected the greeting
 )
 
 func (v verdict) String() string {
 	names := [...]string{"welcome", "another cluster", "another node or incarnation is here", "the certificate names another node",
-		"no protocol version in common", "both dialled", "too many"}
+		"no protocol version in common", "both dialled", "too many", "it rejects this node's history"}
 	if int(v) >= len(names) {
 		return fmt.Sprintf("verdict %d", byte(v))
 	}
@@ -96,6 +102,8 @@ type response struct {
 	address string
 	// If set, cancelled is the attempt that the responder has given up in favour of this connection.
 	cancelled uint64
+	// note is that of Config.HandshakeNote, if the greeting has been checked.
+	note string
 }
 
 func (r response) encode() []byte {
@@ -103,7 +111,7 @@ func (r response) encode() []byte {
 	for _, s := range []string{r.from.Node, r.from.Incarnation, r.address} {
 		b = appendBytes(b, []byte(s))
 	}
-	return binary.AppendUvarint(b, r.cancelled)
+	return appendBytes(binary.AppendUvarint(b, r.cancelled), []byte(r.note))
 }
 
 func decodeResponse(data []byte) (response, error) {
@@ -113,6 +121,9 @@ func decodeResponse(data []byte) (response, error) {
 	r.address = string(b.bytes())
 	if len(b.rest) > 0 {
 		r.cancelled = b.uint()
+	}
+	if len(b.rest) > 0 {
+		r.note = string(b.bytes())
 	}
 	return r, b.err
 }
@@ -145,6 +156,8 @@ type link struct {
 	version byte // of the protocol
 	// cancelled is that of the response, if this node dialled.
 	cancelled uint64
+	// note is for the welcome, if the peer dialled.
+	note string
 }
 
 const readBuffer = 32 << 10
@@ -203,7 +216,8 @@ func (n *Node) greet(ctx context.Context, raw net.Conn, want Peer, c class, gree
 		return nil, err
 	}
 	lowest, advice := n.config.LowestVersion()
-	g := greeting{lowest, n.config.Version, c, n.config.Cluster, n.config.Self, want, n.config.Address, attempt}
+	note := string(n.config.HandshakeNote(want))
+	g := greeting{lowest, n.config.Version, c, n.config.Cluster, n.config.Self, want, n.config.Address, attempt, note}
 	if _, err := conn.Write(envelope(g.encode())); err != nil {
 		return nil, err
 	}
@@ -215,6 +229,11 @@ func (n *Node) greet(ctx context.Context, raw net.Conn, want Peer, c class, gree
 	r, err := decodeResponse(data)
 	if err != nil {
 		return nil, err
+	}
+	if r.from == want && (r.verdict == welcome || r.verdict == disputed) {
+		if err := n.config.CheckHandshakeNote(want, []byte(r.note)); err != nil {
+			return nil, disputeError(want, err)
+		}
 	}
 	switch {
 	case r.verdict == crossed:
@@ -230,7 +249,11 @@ func (n *Node) greet(ctx context.Context, raw net.Conn, want Peer, c class, gree
 	case r.version < lowest || r.version > n.config.Version:
 		return nil, fmt.Errorf("%w: version %d", ErrCorrupt, r.version)
 	}
-	return &link{conn, reader, want, r.address, r.version, r.cancelled}, nil
+	return &link{conn, reader, want, r.address, r.version, r.cancelled, ""}, nil
+}
+
+func disputeError(peer Peer, reason error) error {
+	return fmt.Errorf("%w: %s: %w", ErrWrongPeer, peer.Node, reason)
 }
 
 // secure performs the TLS handshake, if configured, and returns the node named in the peer's certificate.
@@ -359,7 +382,16 @@ func (n *Node) identify(ctx context.Context, raw net.Conn) (*link, greeting, err
 		_, _ = conn.Write(envelope(n.response(v).encode()))
 		return nil, g, &WrongPeerError{n.config.Self.ServerID(), g.to.ServerID(), fmt.Sprintf("%s dialled: %s", g.from.ServerID(), v)}
 	}
-	return &link{conn, reader, g.from, g.address, min(g.highest, n.config.Version), 0}, g, nil
+	reason := n.config.CheckHandshakeNote(g.from, []byte(g.note))
+	note := string(n.config.HandshakeNote(g.from))
+	if reason != nil {
+		n.count.wrongPeers.Add(1)
+		r := n.response(disputed)
+		r.note = note
+		_, _ = conn.Write(envelope(r.encode()))
+		return nil, g, disputeError(g.from, reason)
+	}
+	return &link{conn, reader, g.from, g.address, min(g.highest, n.config.Version), 0, note}, g, nil
 }
 
 func (n *Node) renewed(other Peer, called bool) {
@@ -369,12 +401,12 @@ func (n *Node) renewed(other Peer, called bool) {
 }
 
 func (n *Node) response(v verdict) response {
-	return response{v, n.config.Version, n.config.Self, n.config.Address, 0}
+	return response{v, n.config.Version, n.config.Self, n.config.Address, 0, ""}
 }
 
 // welcome returns the message that accepts an incoming connection, in favour of which an attempt may be cancelled.
 func (n *Node) welcome(l *link, cancelled uint64) []byte {
-	return envelope(response{welcome, l.version, n.config.Self, n.config.Address, cancelled}.encode())
+	return envelope(response{welcome, l.version, n.config.Self, n.config.Address, cancelled, l.note}.encode())
 }
 
 // deadlineFor sets a deadline d from now. An error means that the connection is closed, which the next read or write

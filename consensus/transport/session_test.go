@@ -393,7 +393,7 @@ func mute(t *testing.T, l *memoryNetwork, name string) {
 		if _, err := readEnvelope(bufio.NewReader(conn)); err != nil {
 			return
 		}
-		_, _ = conn.Write(envelope(response{welcome, 1, peerOf(name), name, 0}.encode()))
+		_, _ = conn.Write(envelope(response{welcome, 1, peerOf(name), name, 0, ""}.encode()))
 	}()
 }
 

@@ -144,8 +144,9 @@ var forbidden = []struct {
 	{"pacing, condlock and dial are leaves, so that every layer can use them", func(i imports) bool {
 		return within(i.from, pacing, condlock, dialler) && (i.own || strings.Contains(i.to, "."))
 	}},
-	{"the cluster versions, the choice of replicas and routes, and the quorum's decision depend on no other package", func(i imports) bool {
-		return i.own && within(i.from, clusterVersions, "cluster/shard/detour", "cluster/shard/reach", "consensus/quorum")
+	{"the cluster versions, the stamps, the choice of replicas and routes, and the quorum's decision depend on no other package", func(i imports) bool {
+		return i.own && i.to != i.from &&
+			within(i.from, clusterVersions, "cluster/stamps", "cluster/shard/detour", "cluster/shard/reach", "consensus/quorum")
 	}},
 	{"the safety rules of leases depend on no other package, and their policy on no replica", func(i imports) bool {
 		const rules = "cluster/shard/lease"

@@ -122,7 +122,9 @@ func (m *machine) on() {
 				return
 			}
 			m.world.logf("%s ended by itself: %v", m.name, why)
-			if !errors.Is(why, cluster.ErrDamaged) || !m.damaged.Load() {
+			damaged := errors.Is(why, cluster.ErrDamaged) && m.damaged.Load()
+			reverted := errors.Is(why, cluster.ErrReverted) && m.rolledBack.Load()
+			if !damaged && !reverted {
 				m.world.report("node ended", "%s: %v", m.name, why)
 			}
 			m.world.sleepUnless(time.Second, ctx.Done())

@@ -174,6 +174,7 @@ func problemCases() []problemCase {
 		}},
 		notice(placement.KindSecondCluster, "VertebraSecondCluster"),
 		notice(placement.KindDiverged, atRisk),
+		notice(placement.KindReverted, atRisk),
 		notice(placement.KindCertificateFile, "VertebraCertificateFileBad"),
 		notice(placement.KindCertificateExpiry, "VertebraCertificateEnds"),
 		notice(placement.KindAuditArchive, atRisk),

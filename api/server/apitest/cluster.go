@@ -7,6 +7,7 @@ import (
 	"iter"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"vertebra/api/framework/service"
@@ -21,6 +22,8 @@ import (
 
 // Cluster is an in-memory backend.Cluster. It is safe for concurrent use. The zero value is an empty cluster.
 type Cluster struct {
+	// Copied is the result of IsCopy.
+	Copied atomic.Bool
 	// Time is what Now returns.
 	Time time.Time
 	// The local replica is Stale old and lacks the last Behind mutations. Requests that it cannot serve go to the
@@ -84,6 +87,15 @@ func (c *Cluster) ShardCounts() (first, now int) { return 1, 1 }
 
 // SameShard implements backend.Cluster. It reports false, so that callers take the path that works across shards.
 func (c *Cluster) SameShard(_, _ record.Subject) bool { return false }
+
+// IsCopy implements backend.Topology.
+func (c *Cluster) IsCopy() bool { return c.Copied.Load() }
+
+// EndCopy implements backend.Topology.
+func (c *Cluster) EndCopy(context.Context) error {
+	c.Copied.Store(false)
+	return nil
+}
 
 // Supports implements backend.Cluster.
 func (c *Cluster) Supports(version int) bool { return c.Version == 0 || version <= c.Version }

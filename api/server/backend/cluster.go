@@ -54,6 +54,10 @@ type Cluster interface {
 type Topology interface {
 	// Supports reports whether every node supports a cluster version.
 	Supports(version int) bool
+	// IsCopy reports whether the node's files were copied, so that its cluster may be a test copy of a live one. EndCopy
+	// declares that it is the live one.
+	IsCopy() bool
+	EndCopy(ctx context.Context) error
 	// Members returns the nodes that have not been removed. The result is not nil.
 	Members() []Member
 	// RemoteRoundTrip returns the longest round trip to another data centre, or 0 if there is none.

@@ -61,3 +61,9 @@ func (n Node) Snapshots() service.Snapshots { return n.Node }
 
 // Outbox implements Cluster.
 func (n Node) Outbox() Outbox { return n.Jobs() }
+
+// IsCopy implements Topology.
+func (n Node) IsCopy() bool { return n.Control().IsCopy() }
+
+// EndCopy implements Topology.
+func (n Node) EndCopy(ctx context.Context) error { return n.Control().EndCopy(ctx) }

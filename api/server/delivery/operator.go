@@ -137,7 +137,7 @@ func (d *Deliverer) listHooks(ctx context.Context, behind string) (page []events
 		_, paused, err = v.Get(PauseKey())
 		return err
 	})
-	return page, paused, err
+	return page, paused || d.Cluster.IsCopy(), err
 }
 
 // webhooks lists webhooks with the state of their queues.

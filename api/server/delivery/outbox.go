@@ -25,6 +25,8 @@ import (
 type Outbox struct {
 	// Withheld is shared with the node's Deliverer.
 	Withheld WithheldCounter
+	// IsCopy is backend.Topology.IsCopy. It must be set before the node starts.
+	IsCopy func() bool
 
 	book      events.Registry
 	systems   *systemsMirror
@@ -68,7 +70,8 @@ type NotifyFunc func(record.Reader, service.Event) ([]service.Notice, error)
 // Rules returns the callbacks for the cluster's outbox.
 func (o *Outbox) Rules() *cluster.Outbox {
 	return &cluster.Outbox{
-		Match: o.Match, Deliver: o.Deliver, Withheld: o.withholds, Readdress: o.readdress, Urgent: isUrgent, Note: pauseNote,
+		Match: o.Match, Deliver: o.Deliver, Withheld: o.withholds, Readdress: o.readdress, Urgent: isUrgent,
+		Note: o.pauseNote,
 	}
 }
 

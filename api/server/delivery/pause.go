@@ -19,12 +19,19 @@ func PauseKey() record.Key {
 	return record.Key{Subject: record.ControlPrefix + "webhooks-paused", Table: record.Settings}
 }
 
+// PauseAdvice tells an operator why webhooks are not called.
+const PauseAdvice = "webhooks are paused since a restore or a copy of the data directories: " +
+	"if this is the live cluster, run vertebra events webhook resume"
+
 // pauseReadTimeout is the timeout for reading the pause record, which blocks a shard's timers.
 const pauseReadTimeout = time.Second
 
-// paused reports whether webhooks are paused. The record is written only before a cluster first starts, so a node
-// that has seen it absent need not look again.
+// paused reports whether webhooks are paused, by the record or because the node's files were copied. The record is
+// written only before a cluster first starts, so a node that has seen it absent need not look again.
 func (d *Deliverer) paused(ctx context.Context) (paused bool, err error) {
+	if d.Cluster.IsCopy() {
+		return true, nil
+	}
 	if d.tracker.resumed.Load() {
 		return false, nil
 	}
@@ -51,16 +58,19 @@ func postponeHook(context.Context) cluster.TimerFunc {
 }
 
 // pauseNote implements cluster.Outbox.Note. A pause matters only if there are webhooks.
-func pauseNote(control record.Reader) (string, error) {
-	_, paused, err := control.Get(PauseKey())
-	if !paused {
+func (o *Outbox) pauseNote(control record.Reader) (string, error) {
+	_, restored, err := control.Get(PauseKey())
+	if err != nil {
 		return "", err
+	}
+	if !restored && !o.IsCopy() {
+		return "", nil
 	}
 	hooks, err := events.ListHooks(control, "")
 	if len(hooks) == 0 {
 		return "", err
 	}
-	return "webhooks are paused since a restore: vertebra events webhook resume", nil
+	return PauseAdvice, nil
 }
 
 // wake makes the next attempt of a webhook due now, if it has failed or was paused. It returns the previous status.
@@ -89,6 +99,10 @@ func (d *Deliverer) resume(ctx context.Context, _ Request) (a Response, err erro
 		return nil
 	})
 	if err != nil {
+		return a, err
+	}
+	a.Paused = a.Paused || d.Cluster.IsCopy()
+	if err := d.Cluster.EndCopy(ctx); err != nil {
 		return a, err
 	}
 	for behind := ""; ; {

@@ -156,6 +156,7 @@ func (all Services) Errors() []service.ErrorMapping {
 		{Name: "cluster.ErrUnknownQuery", Is: service.Equals(cluster.ErrUnknownQuery), Issue: always(issues.ServiceUnavailable()), Retry: later}, // a node of another release
 		{Name: "cluster.ErrNoNode", Is: service.Equals(cluster.ErrNoNode), Fault: true},
 		{Name: "cluster.ErrCatchingUp", Is: service.Equals(cluster.ErrCatchingUp), Fault: true},
+		{Name: "cluster.ErrReverted", Is: service.Equals(cluster.ErrReverted), Fault: true},
 		{Name: "cluster.ErrRemoved", Is: service.Equals(cluster.ErrRemoved), Fault: true},
 		{Name: "cluster.ErrNoDeadLetter", Is: service.Equals(cluster.ErrNoDeadLetter), Issue: always(issues.WithStatus(http.StatusNotFound, "not-found", "There is no such dead letter"))},
 		{Name: "cluster.ErrUndeliverable", Is: service.Equals(cluster.ErrUndeliverable), Fault: true},

@@ -81,6 +81,10 @@ func (memoryCluster) Scheduler() *background.Scheduler { return nil }
 // Supports implements backend.Topology.
 func (memoryCluster) Supports(int) bool { return true }
 
+func (memoryCluster) IsCopy() bool { return false }
+
+func (memoryCluster) EndCopy(context.Context) error { return nil }
+
 // Members implements backend.Topology.
 func (memoryCluster) Members() []backend.Member { return []backend.Member{} }
 

@@ -188,7 +188,7 @@ func webhookCommand(o *adminapi.Operator) *cobra.Command {
 				return err
 			}
 			if page.Paused && behind == "" {
-				fmt.Fprintln(o.Stderr, "webhooks are paused since a restore: vertebra events webhook resume")
+				fmt.Fprintln(o.Stderr, delivery.PauseAdvice)
 			}
 			if len(page.Webhooks) == 0 {
 				return nil
@@ -208,7 +208,7 @@ func webhookCommand(o *adminapi.Operator) *cobra.Command {
 			}
 		}
 	})
-	resume := eventsCall(o, "resume", "Try failing webhooks at once, and end the pause after a restore", cobra.NoArgs, "resume",
+	resume := eventsCall(o, "resume", "Try failing webhooks at once, and end the pause after a restore or a copy", cobra.NoArgs, "resume",
 		func([]string) (delivery.Request, error) { return delivery.Request{}, nil },
 		func(a delivery.Response) error {
 			text := "webhooks were not paused"
