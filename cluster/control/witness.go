@@ -72,7 +72,7 @@ type witnessState struct {
 // witnessKey is the stable key of the witnessState.
 const witnessKey = "stamps"
 
-// testimony is the note of a handshake, and the request of rpc.CallStamp.
+// testimony is the note of a handshake.
 type testimony struct {
 	stamps.Note
 	// Original means that the sender is no copy.
@@ -158,20 +158,21 @@ func (w *witness) serve(config *transport.Config) {
 	}
 }
 
-// testimonyFor encodes what this node says to a server.
-func (w *witness) testimonyFor(server string, replaceable bool) []byte {
+// testimonyFor returns what this node says to a server.
+func (w *witness) testimonyFor(server string) testimony {
 	w.mu.Lock()
-	t := testimony{Note: w.state.Ledger.NoteFor(server), Original: !w.isCopy.Load(), Replaceable: replaceable}
-	w.mu.Unlock()
-	raw, _ := json.Marshal(t) // cannot fail
-	return raw
+	defer w.mu.Unlock()
+	return testimony{Note: w.state.Ledger.NoteFor(server), Original: !w.isCopy.Load()}
 }
 
 // handshakeNote implements transport.Config.HandshakeNote.
 func (w *witness) handshakeNote(peer transport.Peer) []byte {
 	server := string(peer.ServerID())
 	_, connected := w.connected()[server]
-	return w.testimonyFor(server, !connected && w.hasLeadersBesides(server))
+	t := w.testimonyFor(server)
+	t.Replaceable = !connected && w.hasLeadersBesides(server)
+	raw, _ := json.Marshal(t) // cannot fail
+	return raw
 }
 
 // hasLeadersBesides reports whether each of this node's replicas knows a leader, none of which is the given server.
@@ -242,18 +243,27 @@ func (w *witness) judge(peer transport.Peer, t testimony) error {
 	return errSelfIsOlder
 }
 
+// The request of rpc.CallStamp is one of these bytes, followed by a brief note.
+const (
+	fromCopy byte = iota
+	fromOriginal
+)
+
 // keep handles rpc.CallStamp.
 func (w *witness) keep(server string, body []byte) error {
-	var t testimony
-	if json.Unmarshal(body, &t) != nil {
+	if len(body) == 0 {
 		return rpc.ErrPeerCodec
 	}
-	if t.Original {
+	note, err := stamps.ParseBrief(body[1:])
+	if err != nil {
+		return rpc.ErrPeerCodec
+	}
+	if body[0] == fromOriginal {
 		w.becomeOriginal()
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.state.Ledger.Keep(server, t.Note)
+	w.state.Ledger.Keep(server, note)
 	w.unsaved = true
 	return nil
 }
@@ -261,10 +271,13 @@ func (w *witness) keep(server string, body []byte) error {
 // run stamps until ctx is done.
 func (w *witness) run(ctx context.Context) {
 	for {
-		select {
-		case <-shard.OnTick(w.host.Clock.Base, stampEvery):
-		case <-ctx.Done():
-			return
+		// Use the tick after the full second, which has no pings. On a narrow link a stamp would make them late.
+		for _, period := range [...]time.Duration{stampEvery, shard.Tick} {
+			select {
+			case <-shard.OnTick(w.host.Clock.Base, period):
+			case <-ctx.Done():
+				return
+			}
 		}
 		if !w.host.Disk.IsReadOnly() { // the write would block until there is space
 			w.stamp(ctx)
@@ -286,16 +299,20 @@ func (w *witness) stamp(ctx context.Context) {
 		return
 	}
 	for server := range addresses {
-		shown := w.testimonyFor(server, false)
+		shown := w.testimonyFor(server)
 		w.host.Background.Run(func() { w.show(ctx, server, shown) })
 	}
 }
 
 // show sends a testimony to a server. It ignores a failure, because the next one replaces it.
-func (w *witness) show(ctx context.Context, server string, testimony []byte) {
+func (w *witness) show(ctx context.Context, server string, t testimony) {
+	sender := fromCopy
+	if t.Original {
+		sender = fromOriginal
+	}
 	ctx, cancel := context.WithTimeout(ctx, stampEvery)
 	defer cancel()
-	_, _ = w.peers.Transport.Call(ctx, raft.ServerID(server), rpc.CallStamp, testimony)
+	_, _ = w.peers.Transport.Call(ctx, raft.ServerID(server), rpc.CallStamp, t.AppendBrief([]byte{sender}))
 }
 
 // advance makes the next stamps, and forgets the servers that have left the cluster.

@@ -2,7 +2,6 @@ package control
 
 import (
 	"context"
-	"encoding/json"
 	"sync"
 )
 
@@ -29,7 +28,7 @@ func (g *Control) EndCopy(ctx context.Context) error {
 	if err := w.save(); err != nil {
 		return err
 	}
-	word, _ := json.Marshal(testimony{Original: true}) // without stamps, which may not be stored yet
+	word := testimony{Original: true} // without stamps, which may not be stored yet
 	var telling sync.WaitGroup
 	for server := range w.connected() {
 		telling.Go(func() { w.show(ctx, server, word) })

@@ -62,7 +62,8 @@ func (w *world) tick(p *process, lost int, peers ...*process) {
 	p.made[w.next], p.stored = true, maps.Clone(p.held)
 	for _, peer := range peers[min(lost, len(peers)):] {
 		if connected[peer.server] != "" {
-			peer.ledger.Keep(p.server, p.ledger.NoteFor(peer.server))
+			brief, _ := stamps.ParseBrief(p.ledger.NoteFor(peer.server).AppendBrief(nil))
+			peer.ledger.Keep(p.server, brief)
 			peer.held[p.server] = w.next
 		}
 	}
