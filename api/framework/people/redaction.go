@@ -24,6 +24,8 @@ type Redaction struct {
 	parties Parties
 	// summarised is set by [Redaction.OfSummary].
 	summarised bool
+	// carerNames is set by [Redaction.WithCarerNames].
+	carerNames []string
 	// former is set if the patient has a new identity.
 	former bool
 }

@@ -52,8 +52,8 @@ func (c *Redaction) Apply(resource *fhir.Value) {
 	if c.sparesTexts() {
 		return
 	}
+	carers.strikeNarratives(resource) // first, because such a name may contain the street or the town
 	x.details.strike(resource, providers)
-	carers.strikeNarratives(resource)
 }
 
 // redactor is the state of one call of [Redaction.Apply].

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tidwall/gjson"
+
 	"vertebra/api/fhir"
 )
 
@@ -36,24 +38,52 @@ func (c *Redaction) sparesTexts() bool {
 	return practice == "" || !strings.EqualFold(practice, c.reader.organisation)
 }
 
-// carersIn returns the patient's practices and dispensers, if the resource is a summary: their codes, and the names that
-// the patient's record or the summary gives them.
-func (c *Redaction) carersIn(summary *fhir.Value) (d details) {
-	if !c.summarised || len(c.own) == 0 {
-		return d
-	}
-	patient, err := fhir.ParseJSON(c.own[0])
-	if err != nil { // it was parsed before it was stored
-		return d
-	}
-	carers := slices.Clone(patient.Get("generalPractitioner").List())
-	for _, extension := range patient.Get("extension").List() {
-		if new(Nominations).field(extension.Get("url").Str()) != nil {
-			carers = append(carers, extension.Get("valueReference"))
+// carers returns the references to the practices and dispensers in every version of the patient that c covers.
+func (c *Redaction) carers() (all []*fhir.Value) {
+	for _, body := range c.own {
+		// Parse only these elements, because the details of the whole record are collected separately.
+		parts := gjson.GetManyBytes(body, "generalPractitioner", `extension.#(valueReference)#`)
+		practices, _ := fhir.ParseJSON([]byte(parts[0].Raw)) // it fails only if they are absent
+		all = append(all, practices.List()...)
+		extensions, _ := fhir.ParseJSON([]byte(parts[1].Raw))
+		for _, extension := range extensions.List() {
+			if new(Nominations).field(extension.Get("url").Str()) != nil {
+				all = append(all, extension.Get("valueReference"))
+			}
 		}
 	}
+	return all
+}
+
+// CarerCodes returns the ODS codes of the patient's practices and dispensers, or none if c is nil.
+func (c *Redaction) CarerCodes() (codes []string) {
+	if c == nil {
+		return nil
+	}
+	for _, carer := range c.carers() {
+		codes = append(codes, carer.Get("identifier").Get("value").Str())
+	}
+	return codes
+}
+
+// WithCarerNames returns a redaction that also strikes some names of the [Redaction.CarerCodes] out of a summary.
+func (c *Redaction) WithCarerNames(names []string) *Redaction {
+	copied := *c
+	copied.carerNames = names
+	return &copied
+}
+
+// carersIn returns the patient's practices and dispensers, if the resource is a summary: their codes, and the names that
+// the directory, the patient's record or the summary gives them.
+func (c *Redaction) carersIn(summary *fhir.Value) (d details) {
+	if !c.summarised {
+		return d
+	}
+	for _, name := range c.carerNames {
+		d.add(name)
+	}
 	codes := map[string]bool{}
-	for _, carer := range carers {
+	for _, carer := range c.carers() {
 		code := carer.Get("identifier").Get("value").Str()
 		codes[strings.ToUpper(code)] = code != ""
 		d.add(code)
@@ -68,7 +98,8 @@ func (c *Redaction) carersIn(summary *fhir.Value) (d details) {
 	return d
 }
 
-// strikeNarratives is like strike, but leaves all elements other than narratives, such as those that name the author.
+// strikeNarratives is like strike, but leaves all elements other than narratives and notes, such as those that name
+// the author.
 func (d *details) strikeNarratives(resource *fhir.Value) {
 	if len(d.folded)+len(d.words)+len(d.longWords) == 0 {
 		return
@@ -76,6 +107,9 @@ func (d *details) strikeNarratives(resource *fhir.Value) {
 	eachObject(resource, func(o *fhir.Value) {
 		if narrative := o.Get("div"); narrative != nil {
 			d.strike(narrative, nil)
+		}
+		for _, note := range o.Get("note").List() {
+			d.strike(note, nil)
 		}
 	})
 }

@@ -1,9 +1,11 @@
 package people
 
 import (
+	"math/rand/v2"
 	"strings"
 	"testing"
 
+	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
 	"vertebra/storage/record"
 	"vertebra/storage/record/recordtest"
@@ -35,6 +37,34 @@ func TestSummaryLosesThePlacesOfTheRecord(t *testing.T) {
 		shown, err := hidden.For(reader).WithParties(Parties{Organisation: test.writer}).OfSummary().JSON([]byte(summary))
 		if err != nil || !strings.Contains(string(shown), test.want) || !strings.Contains(string(shown), author) {
 			t.Errorf("%s: %s, %v", name, shown, err)
+		}
+	}
+}
+
+// Each patient has a generated address, practice and pharmacy, which a summary names as a person would write them.
+func TestSummaryLosesStreetsAndTheDirectorysNames(t *testing.T) {
+	t.Parallel()
+	const dose = "Take the green inhaler and methadone 40 ml daily"
+	for seed := range uint64(200) {
+		rng := rand.New(rand.NewPCG(seed, 0))
+		oneOf := func(choices ...string) string { return choices[rng.IntN(len(choices))] }
+		typed := func(text string) string {
+			return oneOf(text, strings.ToUpper(text), strings.ToLower(text), strings.ReplaceAll(text, " ", "&#160;"))
+		}
+		street := oneOf("Heron Close", "St. Oswald's Way", "The Green", "Kingsway Crescent North", "Crossgates")
+		line := oneOf("22 ", "7a ", "3, ", "12-14 ", "Flat 1, 23 ", "Flat 2 Rose Court, 9 ") + street + oneOf("", ", Otley")
+		names := []string{oneOf("WHARFE SURGERY", "OTLEY HEALTH CENTRE"), oneOf("MARKET STREET PHARMACY", "COHENS CHEMIST")}
+		patient := fhir.Object("resourceType", "Patient", "address", fhir.Array(fhir.Object("line", fhir.Array(fhir.NewString(line)), "city", "Otley")))
+		hidden, err := redactionOf(recordtest.New(), record.Record{Key: Key("9995000008"), Body: patient.JSON()}, Restricted)
+		if err != nil {
+			t.Fatal(err)
+		}
+		text := dose + ". Deliver to " + typed(street) + ". Seen at " + typed(names[0]) + "; collects from " + typed(names[1])
+		summary := fhir.Object("text", fhir.Object("div", text), "note", fhir.Array(fhir.Object("text", text)))
+		hidden.WithCarerNames(names).OfSummary().Apply(summary)
+		const want = dose + ". Deliver to [withheld]. Seen at [withheld]; collects from [withheld]"
+		if got := string(summary.JSON()); strings.Count(got, `"`+want+`"`) != 2 {
+			t.Fatalf("seed %d: at %s, %q became %s", seed, line, text, got)
 		}
 	}
 }

@@ -29,7 +29,7 @@ const (
 	// ordinaryWords are names and towns that clinical text mostly uses in their ordinary sense, such as "Short of breath".
 	ordinaryWords = " back bath black blood blue bone brain brown burn burns child cold cross day deal early eye fair fall" +
 		" field fine foot frank free good gray green grey hand head heart high large light little long low major march may" +
-		" minor patient pink rash reading red rest rose sale severe sharp short small stable stone strong swift ward water" +
+		" minor patient pink rash reading red rest rise rose sale severe sharp short small stable stone strong swift ward water" +
 		" weeks well wells white will yellow young "
 	// contextBytes is how far the words around a match are read, and termWords the most words that follow it in a term.
 	contextBytes, termWords = 64, 3
@@ -46,11 +46,7 @@ func isTerminology(system string) bool {
 
 // inClinicalTerm reports whether the word text[first:last] is used as a clinical word, and not as a name or a place.
 func inClinicalTerm(text string, first, last int) bool {
-	notInWord := func(c rune) bool { return !unicode.IsLetter(c) && !unicode.IsDigit(c) }
-	previous := ""
-	if before := strings.FieldsFunc(text[max(0, first-contextBytes):first], notInWord); len(before) > 0 {
-		previous = before[len(before)-1]
-	}
+	previous := wordBefore(text, first)
 	if isListed(titles, previous) {
 		return false
 	}
@@ -68,5 +64,27 @@ func inClinicalTerm(text string, first, last int) bool {
 	}
 	return isListed(ordinaryWords, text[first:last]) && !isListed(placeCues, previous)
 }
+
+// isOrdinaryPhrase reports whether the name of a street, text[first:last], is used in its ordinary sense, as in "take
+// the green inhaler".
+func isOrdinaryPhrase(text string, first, last int) bool {
+	for word := range strings.FieldsFuncSeq(text[first:last], notInWord) {
+		if !isListed(ordinaryWords, word) && !isListed(connectives, word) {
+			return false
+		}
+	}
+	return !isListed(placeCues, wordBefore(text, first))
+}
+
+// wordBefore returns the last word before an offset, or "".
+func wordBefore(text string, offset int) string {
+	words := strings.FieldsFunc(text[max(0, offset-contextBytes):offset], notInWord)
+	if len(words) == 0 {
+		return ""
+	}
+	return words[len(words)-1]
+}
+
+func notInWord(c rune) bool { return !unicode.IsLetter(c) && !unicode.IsDigit(c) }
 
 func isListed(list, word string) bool { return strings.Contains(list, " "+strings.ToLower(word)+" ") }

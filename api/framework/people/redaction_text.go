@@ -21,6 +21,8 @@ type details struct {
 	// folded details are compared by letters and digits only, so that "LS1 6AE" matches "ls16ae" and a phone number
 	// matches in any grouping.
 	folded []string
+	// streets are folded too, but match only whole words, and are spared as ordinary phrases.
+	streets []string
 	// words are single names and towns, and dates of birth. They are spared in clinical terms. Short ones match exactly,
 	// and only in texts with spaces: a family name may also be a code, and a date of birth an onset date.
 	words []string
@@ -45,8 +47,10 @@ const (
 
 // clone returns a copy with room for the details of another resource.
 func (d details) clone() details {
-	exempt := max(len(d.folded), len(d.words), len(d.longWords))
-	return details{slices.Clone(d.folded), slices.Clone(d.words), slices.Clone(d.longWords), exempt}
+	return details{
+		folded: slices.Clone(d.folded), streets: slices.Clone(d.streets), words: slices.Clone(d.words),
+		longWords: slices.Clone(d.longWords), exempt: max(len(d.folded), len(d.streets), len(d.words), len(d.longWords)),
+	}
 }
 
 // note adds the hidden details of a Patient or RelatedPerson. If named is set, the patient's name and date of birth are
@@ -102,6 +106,7 @@ func (d *details) noteTexts(v *fhir.Value) {
 			case "line":
 				for _, line := range p.Value.List() {
 					d.add(line.Str())
+					d.addStreets(line.Str())
 				}
 			}
 		}
@@ -154,6 +159,23 @@ func (d *details) add(text string) {
 	}
 }
 
+// numberedPlace matches the number of a house or a flat, and the name that follows it.
+var numberedPlace = regexp.MustCompile(`\b\d+\pL?[\s,]+(\pL[^\d,]*)`)
+
+// addStreets adds the names of the streets and buildings in a line of an address, without their numbers.
+func (d *details) addStreets(line string) {
+	if !strings.ContainsAny(line, "0123456789") {
+		return
+	}
+	for _, match := range numberedPlace.FindAllStringSubmatch(line, -1) {
+		if len(strings.Fields(match[1])) == 1 {
+			d.add(match[1])
+		} else if folded, _ := fold(match[1]); len(folded) >= shortestWithDigit {
+			d.streets = d.with(d.streets, folded)
+		}
+	}
+}
+
 func (d *details) addFolded(text string, shortest int) {
 	if folded, _ := fold(text); len(folded) >= shortest {
 		d.folded = d.with(d.folded, folded)
@@ -201,13 +223,17 @@ func (d *details) strikeFolded(text string) string {
 		return text
 	}
 	folded, from := fold(text)
-	for _, detail := range d.folded {
+	for i, detail := range slices.Concat(d.folded, d.streets) {
 		if !strings.Contains(folded, detail) {
 			continue
 		}
+		isStreet := i >= len(d.folded)
 		text = without(text, folded, detail, func(start, end int) (first, last int, matches bool) {
 			_, size := utf8.DecodeRuneInString(text[from[end-1]:])
 			first, last = from[start], from[end-1]+size
+			if isStreet {
+				return first, last, standsAlone(text, first, last) && !isOrdinaryPhrase(text, first, last)
+			}
 			return first, last, len(detail) >= wholeWords || standsAlone(text, first, last)
 		})
 		folded, from = fold(text)
@@ -221,7 +247,8 @@ func (d *details) hasFolded(text string) bool {
 	for _, c := range foldedRunes(text) {
 		letters = utf8.AppendRune(letters, c)
 	}
-	return slices.ContainsFunc(d.folded, func(detail string) bool { return bytes.Contains(letters, []byte(detail)) })
+	isIn := func(detail string) bool { return bytes.Contains(letters, []byte(detail)) }
+	return slices.ContainsFunc(d.folded, isIn) || slices.ContainsFunc(d.streets, isIn)
 }
 
 func (d *details) strikeWords(text string) string {

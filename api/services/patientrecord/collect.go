@@ -9,6 +9,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/directory"
 	"vertebra/api/framework/paging"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
@@ -113,6 +114,12 @@ func (k *collector) collect(ctx context.Context) (err error) {
 		}
 	}
 	k.hidden = k.hidden.ReadBy(k.query.Call.Caller())
+	if k.hidden != nil {
+		k.hidden, err = directory.NameCarers(ctx, k.server.env.Store.Within(directory.MaxAge), k.hidden)
+	}
+	if err != nil {
+		return err
+	}
 	k.query.Security = k.hidden.Security()
 	if k.want.needsName && k.query.Security == people.VeryRestricted {
 		return unknownPatient()

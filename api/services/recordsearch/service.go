@@ -15,6 +15,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/clinical"
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/directory"
 	"vertebra/api/framework/paging"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
@@ -202,6 +203,12 @@ func (s *server) search(ctx context.Context, c service.Call, r record.Reader, n 
 		return found, "", errorCodes.NotFound("No person has this NHS number")
 	}
 	concealed, read := holder.Restrictions.For(c.Caller()), 0
+	if concealed != nil {
+		concealed, err = directory.NameCarers(ctx, s.env.Store.Within(directory.MaxAge), concealed)
+	}
+	if err != nil {
+		return found, "", err
+	}
 	w, repeats := paging.NewWindow[hit](page.Position, page.Count, math.MaxInt), map[string]int{}
 	for _, section := range sections {
 		match := func(t service.Text, rule visibility.Rule) error {

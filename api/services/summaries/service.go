@@ -9,6 +9,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/directory"
 	"vertebra/api/framework/ordering"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/sender"
@@ -22,7 +23,7 @@ import (
 
 // New returns the summary care record service.
 func New(env *service.Env) service.Module {
-	kind := recordKind()
+	kind := recordKind(env)
 	return service.Module{
 		Name:    "summaries",
 		Records: recordTypes(kind),
@@ -63,7 +64,7 @@ func (s *server) FindSummary(ctx context.Context, r *vertebrav1.FindSummaryReque
 			return fhir.Response{}, err
 		}
 		ctx = prefetch.With(ctx, findHint)
-		return newest(ctx, c, c.View, number, func(_ record.Reader, found Latest) (fhir.Response, error) {
+		return newest(ctx, s.env, c, c.View, number, func(_ record.Reader, found Latest) (fhir.Response, error) {
 			return Find(found, number, responseID, s.env.Server.BaseURL()), nil
 		})
 	})
@@ -82,7 +83,7 @@ func (s *server) GetSummary(ctx context.Context, r *vertebrav1.GetSummaryRequest
 			return fhir.Response{}, err
 		}
 		ctx = prefetch.With(ctx, getHint)
-		return newest(ctx, c, c.View, selection.Number, func(r record.Reader, found Latest) (fhir.Response, error) {
+		return newest(ctx, s.env, c, c.View, selection.Number, func(r record.Reader, found Latest) (fhir.Response, error) {
 			return Get(r, found, selection, responseID)
 		})
 	})
@@ -90,7 +91,8 @@ func (s *server) GetSummary(ctx context.Context, r *vertebrav1.GetSummaryRequest
 
 // newest returns the response that rule builds for the newest summary under any of the patient's NHS numbers. It fails
 // if permission is withheld under any of them. The response is redacted.
-func newest(ctx context.Context, c service.Call, in people.ViewFunc, n fhir.Number, rule func(record.Reader, Latest) (fhir.Response, error)) (fhir.Response, error) {
+func newest(ctx context.Context, env *service.Env, c service.Call, in people.ViewFunc, n fhir.Number,
+	rule func(record.Reader, Latest) (fhir.Response, error)) (fhir.Response, error) {
 	var resp fhir.Response
 	var newest Latest
 	var hidden *people.Redaction
@@ -110,7 +112,14 @@ func newest(ctx context.Context, c service.Call, in people.ViewFunc, n fhir.Numb
 	if hidden.OfFormerIdentity() { // the identity has changed during the search
 		c.Redact(summaryRule, people.Holder{Restrictions: hidden}) // the server withholds the whole response
 	}
-	resp.Body, err = summaryRule.Show(visibility.Read, hidden.For(c.Caller()).WithParties(newest.parties()), resp.Body)
+	hidden = hidden.For(c.Caller())
+	if hidden != nil {
+		hidden, err = directory.NameCarers(ctx, env.Store.Within(directory.MaxAge), hidden)
+	}
+	if err != nil {
+		return fhir.Response{}, err
+	}
+	resp.Body, err = summaryRule.Show(visibility.Read, hidden.WithParties(newest.parties()), resp.Body)
 	return resp, err
 }
 
@@ -196,14 +205,14 @@ func (s *server) RaiseAlert(ctx context.Context, r *vertebrav1.RaiseAlertRequest
 }
 
 // recordKind lets the locator read and load summaries.
-func recordKind() service.RecordKind {
+func recordKind(env *service.Env) service.RecordKind {
 	return service.RecordKind{
 		Kind: vertebrav1.Kind_KIND_SUMMARY, Operation: "GetSummary", Type: "Bundle", Rule: summaryRule, Hint: getHint,
 		LoadOperation: "UploadSummary",
 		Read: func(ctx context.Context, c service.Call) (service.KindReader, error) {
 			return service.KindReader{Struck: true, Respond: func(r record.Reader, n fhir.Number) (resp fhir.Response, err error) {
 				if err = Allow("GetSummary", c.Caller()); err == nil {
-					resp, err = newest(ctx, c, people.ViewFunc(c.View).WithView(r, n), n, func(r record.Reader, found Latest) (fhir.Response, error) {
+					resp, err = newest(ctx, env, c, people.ViewFunc(c.View).WithView(r, n), n, func(r record.Reader, found Latest) (fhir.Response, error) {
 						return LocatorResponse(r, found, n)
 					})
 				}
