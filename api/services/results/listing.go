@@ -22,23 +22,30 @@ const otherReportURL = "urn:vertebra:other-report"
 
 // reportOf returns what a search shows of a document: its first DiagnosticReport, which contains the others.
 func reportOf(bundle *fhir.Value) *fhir.Value {
-	resources := indexResources(bundle)
-	report := listedReport(resources, firstReport(bundle))
-	var others, links []*fhir.Value
-	for i, source := range resourcesOf(bundle, reportRule.Type) {
-		if i == 0 {
-			continue
+	resources, sources := indexResources(bundle), resourcesOf(bundle, reportRule.Type)
+	isError := fhir.NewArray(resourcesOf(bundle, "Composition")...).At(0).Get("status").Str() == "entered-in-error"
+	var reports, links []*fhir.Value
+	for i, flag := range worstFlags(bundle, resources) {
+		report := listedReport(resources, fhir.NewArray(sources...).At(i))
+		if isError {
+			report.Set("status", fhir.NewString("entered-in-error"))
 		}
-		other, id := listedReport(resources, source), "report-"+strconv.Itoa(i+1)
-		other.Set("id", fhir.NewString(id))
-		others = append(others, other)
-		links = append(links, fhir.Object("url", otherReportURL, "valueReference", fhir.Object("reference", "#"+id)))
+		if extensions := flagExtensions(flag); extensions != nil {
+			report.Set("extension", fhir.NewArray(extensions...))
+		}
+		if i > 0 {
+			id := "report-" + strconv.Itoa(i+1)
+			report.Set("id", fhir.NewString(id))
+			links = append(links, fhir.Object("url", otherReportURL, "valueReference", fhir.Object("reference", "#"+id)))
+		}
+		reports = append(reports, report)
 	}
-	if others != nil {
-		report.Set("contained", fhir.NewArray(others...))
-		report.Set("extension", fhir.NewArray(links...))
+	first := reports[0]
+	if links != nil {
+		first.Set("contained", fhir.NewArray(reports[1:]...))
+		first.Set("extension", fhir.NewArray(append(links, first.Get("extension").List()...)...))
 	}
-	return report
+	return first
 }
 
 // resourceIndex maps the references by which a document can name its resources to those resources.
@@ -73,7 +80,9 @@ func (index resourceIndex) resolver(report *fhir.Value) func(*fhir.Value) *fhir.
 func listedReport(resources resourceIndex, source *fhir.Value) *fhir.Value {
 	report := fhir.Object("resourceType", reportRule.Type, "status", "unknown",
 		"code", fhir.Object("text", "Laboratory report"))
-	for _, name := range []string{"status", "code", "effectiveDateTime", "effectivePeriod", "issued", "conclusion"} {
+	for _, name := range []string{
+		"status", "code", "effectiveDateTime", "effectivePeriod", "issued", "conclusion", "conclusionCode",
+	} {
 		if element := source.Get(name); element != nil {
 			report.Set(name, element)
 		}

@@ -61,6 +61,8 @@ type result struct {
 	Report json.RawMessage `json:"report,omitempty"`
 	// AllReports is set if Codes and Report cover every report of the document. Releases before 0.10 describe the first.
 	AllReports bool `json:"allReports,omitempty"`
+	// HasFlags is set if Report also has the worst flags and the coded conclusions, which releases before 0.11 omit.
+	HasFlags bool `json:"hasFlags,omitempty"`
 	// Withheld means that the version is kept out of the patient's record; see withheld.go. If set, Filed is then the
 	// last version that was not.
 	Withheld bool    `json:"withheld,omitempty"`
@@ -78,8 +80,9 @@ const aliasKind = "Bundle"
 // describe sets the fields that come from a new version of the document.
 func (res *result) describe(d document) {
 	report := reportOf(d.bundle)
-	res.Requester, res.Status, res.Codes, res.AllCodes = d.requester, report.Get("status").Str(), nil, true
-	res.ReportNumber, res.AllReports = reportNumber(d.bundle), true
+	res.Requester, res.Codes, res.AllCodes = d.requester, nil, true
+	res.Status = cmp.Or(firstReport(d.bundle).Get("status").Str(), "unknown")
+	res.ReportNumber, res.AllReports, res.HasFlags = reportNumber(d.bundle), true, true
 	size := 0
 	for code := range codesOf(d.bundle) {
 		if slices.Contains(res.Codes, code) {
@@ -142,7 +145,7 @@ func (res result) parsedDocument(r record.Reader, hidden *people.Redaction) (*fh
 // report returns the result of reportOf. For a restricted patient it starts from the redacted document, because the
 // conclusion may repeat an address that only the document has.
 func (res result) report(r record.Reader, hidden *people.Redaction) (*fhir.Value, error) {
-	if res.Report != nil && res.AllReports && hidden == nil {
+	if res.Report != nil && res.HasFlags && hidden == nil {
 		return rest.Decode(res.Report)
 	}
 	bundle, err := res.parsedDocument(r, hidden)

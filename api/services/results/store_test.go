@@ -130,6 +130,7 @@ func (f *fixture) listed(path string) string {
 func (f *fixture) downgrade() {
 	f.rewrite(func(res *result) {
 		res.Sender, res.ReportNumber, res.AllCodes, res.Codes, res.AllReports = "", "", false, nil, false
+		res.HasFlags = false
 		res.Report, _ = sjson.DeleteBytes(res.Report, "result")
 	})
 }
@@ -381,7 +382,7 @@ func TestEveryReportOfADocumentIsListed(t *testing.T) {
 			t.Errorf("%s: the second report's code: got %v, %v", format, found, err)
 		}
 		f.rewrite(func(res *result) {
-			res.AllReports, res.Codes = false, nil
+			res.AllReports, res.HasFlags, res.Codes = false, false, nil
 			res.Report, _ = sjson.DeleteBytes(res.Report, "contained")
 		})
 	}

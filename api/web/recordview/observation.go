@@ -2,11 +2,11 @@ package recordview
 
 import (
 	"cmp"
-	"slices"
 	"strings"
 
 	"github.com/tidwall/gjson"
 
+	"vertebra/api/fhir"
 	"vertebra/api/fhir/clinical"
 	"vertebra/api/web"
 )
@@ -37,75 +37,10 @@ func readTest(o gjson.Result) labTest {
 		scope := web.Join(", ", concepts(r.Get("type")), concepts(r.Get("appliesTo")), labelled("age", rangeOf(r.Get("age"))))
 		t.Ranges = append(t.Ranges, web.Join(": ", scope, web.Join("; ", rangeOf(r), r.Get("text").Str)))
 	}
-	var flags []string
-	for _, interpretation := range o.Get("interpretation").Array() {
-		flag, abnormal := readFlag(interpretation)
-		flags, t.Abnormal = append(flags, flag), t.Abnormal || abnormal
-	}
-	t.Flag = web.Join(", ", flags...)
-	if t.Flag == "" {
-		t.Flag = compareWithRange(o)
-		t.Abnormal = t.Flag != ""
-	}
+	parsed, _ := fhir.ParseJSON([]byte(o.Raw)) // the API has parsed it too
+	flag := clinical.FlagOf(parsed)
+	t.Flag, t.Abnormal = flag.Text, flag.Concern != clinical.NoConcern
 	return t
-}
-
-// interpretations has the words for the usual codes of HL7's ObservationInterpretation.
-var interpretations = map[string]string{
-	"N": "Normal", "A": "Abnormal", "AA": "Critical abnormal", "H": "High", "HH": "Critical high", "L": "Low",
-	"LL": "Critical low", "HU": "Significantly high", "LU": "Significantly low", "<": "Off scale low", ">": "Off scale high",
-	"POS": "Positive", "NEG": "Negative", "DET": "Detected", "ND": "Not detected", "IND": "Indeterminate", "E": "Equivocal",
-	"RR": "Reactive", "WR": "Weakly reactive", "NR": "Non-reactive", "S": "Susceptible", "I": "Intermediate",
-	"R": "Resistant", "U": "Significant change up", "D": "Significant change down", "B": "Better", "W": "Worse",
-}
-
-// reassuring has the flags that do not stand out. An unknown one does, because it may be a warning.
-var reassuring = []string{"n", "normal", "within reference range", "negative", "not detected", "non-reactive", "susceptible"}
-
-// readFlag returns the sender's words for an interpretation, and those of its HL7 code if they differ.
-func readFlag(interpretation gjson.Result) (flag string, abnormal bool) {
-	flag = concepts(interpretation)
-	meaning := flag
-	for _, coding := range interpretation.Get("coding").Array() {
-		system, code := coding.Get("system").Str, coding.Get("code").Str
-		isHL7 := system == "" || strings.Contains(system, "hl7.org")
-		if isHL7 && interpretations[code] != "" {
-			meaning = interpretations[code]
-			if flag == code {
-				flag = meaning
-			}
-			break
-		}
-	}
-	if !strings.EqualFold(flag, meaning) {
-		flag += " (" + strings.ToLower(meaning) + ")"
-	}
-	return flag, !slices.Contains(reassuring, strings.ToLower(meaning))
-}
-
-// compareWithRange returns a flag for an exact value outside its only range, if that applies to all patients and has the
-// value's unit.
-func compareWithRange(o gjson.Result) string {
-	value, limits := o.Get("valueQuantity"), o.Get("referenceRange.0")
-	kind := strings.ToLower(cmp.Or(limits.Get("type.coding.0.code").Str, limits.Get("type.text").Str, "normal"))
-	isGeneral := kind == "normal" && !limits.Get("appliesTo").Exists() && !limits.Get("age").Exists()
-	isExact := value.Get("value").Type == gjson.Number && !value.Get("comparator").Exists()
-	if !isGeneral || !isExact || o.Get("referenceRange.#").Int() != 1 {
-		return ""
-	}
-	compare := func(limit gjson.Result) int {
-		if limit.Get("value").Type != gjson.Number || cmp.Or(unitOf(limit), unitOf(value)) != unitOf(value) {
-			return 0
-		}
-		return cmp.Compare(value.Get("value").Num, limit.Get("value").Num)
-	}
-	switch {
-	case compare(limits.Get("low")) < 0:
-		return "Below the range"
-	case compare(limits.Get("high")) > 0:
-		return "Above the range"
-	}
-	return ""
 }
 
 // valueOf returns the value of an Observation, whatever its type, or "".

@@ -19,6 +19,9 @@ type registryEntry struct {
 	Name, Status, Date, Detail string
 	// A result has the names of its tests, and an ID from which linkResults makes the URL of its page.
 	Tests, resultID, URL string
+	// Flag is that of a result's most worrying test, if it has one.
+	Flag     string
+	Critical bool
 }
 
 // registry is the panel of one of these kinds.
@@ -74,11 +77,14 @@ func readResults(resp web.Response) panel[registryEntry] {
 	p := panel[registryEntry]{Calls: []web.Response{resp}, Truncated: resp.Get(`link.#(relation=="next")`).Exists()}
 	for _, first := range resp.Resources("DiagnosticReport") {
 		for _, r := range append([]gjson.Result{first}, first.Get("contained").Array()...) {
+			flag := web.Extension(r, "worst-flag").Get("valueCodeableConcept")
 			p.Items = append(p.Items, registryEntry{
 				Name: web.Concept(r.Get("code")), Status: inWords(r.Get("status").Str), resultID: first.Get("id").Str,
 				Date: cmp.Or(r.Get("effectiveDateTime").Str, r.Get("effectivePeriod.start").Str, r.Get("issued").Str,
 					first.Get("meta.lastUpdated").Str),
-				Tests: web.Join("; ", web.Texts(r.Get("result.#.display"))...), Detail: r.Get("conclusion").Str,
+				Tests:  web.Join("; ", web.Texts(r.Get("result.#.display"))...),
+				Detail: web.Join("; ", r.Get("conclusion").Str, concepts(r.Get("conclusionCode"))),
+				Flag:   flag.Get("text").Str, Critical: flag.Get("coding.0.code").Str == "AA",
 			})
 		}
 	}
