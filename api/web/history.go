@@ -1,10 +1,7 @@
 package web
 
 import (
-	"cmp"
-	"slices"
 	"strings"
-	"time"
 
 	"github.com/tidwall/gjson"
 )
@@ -37,22 +34,13 @@ type Difference struct{ Label, Was, Now string }
 // ReadHistory converts a history Bundle, newest version first. when formats a timestamp.
 func ReadHistory(history Response, when func(instant string) string) (h History) {
 	entries := history.Get("entry").Array()
-	details, patients := make([][]Fact, len(entries)), make([]Patient, len(entries))
+	patients := make([]Patient, len(entries))
 	for i, entry := range entries {
-		written, _ := time.Parse(time.RFC3339, entry.Get("response.lastModified").Str) // the node formatted it
-		person := Patient{Result: entry.Get("resource"), Now: written}
-		patients[i] = person
-		h.Restricted = h.Restricted || person.Restricted()
+		patients[i] = Patient{Result: entry.Get("resource")}
+		h.Restricted = h.Restricted || patients[i].Restricted()
 		if i == 0 {
-			h.Name, h.Status = person.Name(), statusOf(entry)
+			h.Name, h.Status = patients[i].Name(), statusOf(entry)
 		}
-		security := person.Get("meta.security.0")
-		details[i] = append([]Fact{
-			{Label: "Name", Values: []string{person.Name()}}, {Label: "Born", Values: []string{person.Born()}},
-			{Label: "Gender", Values: []string{person.Gender()}}, {Label: "Died", Values: []string{person.Died()}},
-			{Label: "Confidentiality", Values: []string{cmp.Or(security.Get("display").Str, security.Get("code").Str)}},
-			{Label: "Status", Values: []string{statusOf(entry)}},
-		}, person.Facts()...)
 	}
 	h.Total = len(entries)
 	if h.Restricted {
@@ -61,7 +49,10 @@ func ReadHistory(history Response, when func(instant string) string) (h History)
 	for i, entry := range entries[:min(len(entries), maxVersions)] {
 		v := Version{Number: strings.Trim(entry.Get("response.etag").Str, `W/"`), When: when(entry.Get("response.lastModified").Str), First: i == len(entries)-1}
 		if !v.First {
-			v.Changes = changes([2]Patient{patients[i+1], patients[i]}, [2][]Fact{details[i+1], details[i]})
+			v.Changes = changes(patients[i+1], patients[i])
+			if was, now := statusOf(entries[i+1]), statusOf(entry); was != now {
+				v.Changes = append(v.Changes, Difference{"Status", was, now})
+			}
 		}
 		for k := 0; k < len(v.Changes) && h.Restricted; k++ {
 			v.Changes[k].Was, v.Changes[k].Now = "", ""
@@ -77,14 +68,11 @@ func statusOf(entry gjson.Result) string {
 }
 
 // changes returns every difference between a version and the next.
-func changes(versions [2]Patient, facts [2][]Fact) (all []Difference) {
-	for k, was := range facts[0] {
-		if now := facts[1][k]; !slices.Equal(now.Values, was.Values) {
-			all = append(all, Difference{now.Label, Join("; ", was.Values...), Join("; ", now.Values...)})
+func changes(was, now Patient) (all []Difference) {
+	for _, c := range Contrasts([2]Patient{was, now}) {
+		if c.Differs() {
+			all = append(all, Difference{c.Label, Join(" and ", c.Only[0]...), Join(" and ", c.Only[1]...)})
 		}
-	}
-	for _, c := range Contrasts(versions, facts, strings.TrimSpace) {
-		all = append(all, Difference{c.Label, Join("; ", c.Values[0]...), Join("; ", c.Values[1]...)})
 	}
 	return all
 }

@@ -48,6 +48,9 @@ type Page struct {
 	Every, Rest time.Duration
 	// If set, Alive is a URL that fails once the session has ended. The script then takes the page off the screen.
 	Alive string
+	// If Ended is set, the script clears the page after Lasts, and goes to that URL.
+	Ended string
+	Lasts time.Duration
 	// Body is the data of the page's template "main".
 	Body any
 }

@@ -17,14 +17,14 @@ type Allergy struct {
 	Source *fhir.Value
 	// Code has the parts of the resource's code that name an allergy. It may be nil.
 	Code *fhir.Value
-	// Text is the whole description, or AwaitsReview. Brief omits the notes, unless only they can name the allergy.
-	Text, Brief string
+	// Text is the whole description, or AwaitsReview. Line has the same words, with the details in brackets.
+	Text, Line string
 	// Ended is set if the allergy is resolved or inactive.
 	Ended bool
 }
 
 func readAllergy(source *fhir.Value) Allergy {
-	unreviewed := Allergy{Text: AwaitsReview, Brief: AwaitsReview} // the text may say that there is no allergy
+	unreviewed := Allergy{Text: AwaitsReview, Line: AwaitsReview} // the text may say that there is no allergy
 	code, read := source.Get("code").Clone(), ReadNarrative(source.Get("text").Get("div").Str())
 	if read.dropNotices() && code == nil {
 		return unreviewed
@@ -38,39 +38,37 @@ func readAllergy(source *fhir.Value) Allergy {
 	if code == nil && read.Text() != "" {
 		code = fhir.Object("text", read.Text())
 	}
-	named, details := withoutAbsence(code), allergyDetails(source, true)
+	named, details := withoutAbsence(code), allergyDetails(source)
 	if code != nil && named == nil && !isUnknownSubstance(code) && !slices.ContainsFunc(details, statesSomething) {
 		if slices.ContainsFunc(details, fhir.IsReviewNotice) {
 			return unreviewed
 		}
 		denial := cmp.Or(nameOf(code), "a code for no known allergy")
-		return Allergy{Text: denial, Brief: denial}
+		return Allergy{Text: denial, Line: denial}
 	}
 	name, marks := Describe(named), allergyMarks(source)
 	a := Allergy{
 		Source: source, Code: named, Ended: hasCode(source.Get("clinicalStatus"), "inactive", "resolved"),
-		Text: join("; ", slices.Concat([]string{name}, details, marks)), Brief: name,
+		Text: join("; ", slices.Concat([]string{name}, details, marks)), Line: name,
 	}
-	if more := join(", ", append(allergyDetails(source, nameOf(named) == ""), marks...)); more != "" {
-		a.Brief += " (" + more + ")"
+	if more := join(", ", slices.Concat(details, marks)); more != "" {
+		a.Line += " (" + more + ")"
 	}
 	return a
 }
 
 func statesSomething(text string) bool { return !statesAbsence(text) && !fhir.IsReviewNotice(text) }
 
-// allergyDetails returns the reactions of an allergy as texts, and optionally its notes.
-func allergyDetails(allergy *fhir.Value, withNotes bool) (details []string) {
+// allergyDetails returns the reactions of an allergy and its notes as texts.
+func allergyDetails(allergy *fhir.Value) (details []string) {
 	for _, reaction := range allergy.Get("reaction").List() {
 		for _, c := range append([]*fhir.Value{reaction.Get("substance")}, reaction.Get("manifestation").List()...) {
 			details = append(details, cmp.Or(nameOf(c), firstCode(c)))
 		}
 		details = append(details, reaction.Get("description").Str(), reaction.Get("severity").Str())
 	}
-	if withNotes {
-		for _, note := range allergy.Get("note").List() {
-			details = append(details, note.Get("text").Str())
-		}
+	for _, note := range allergy.Get("note").List() {
+		details = append(details, note.Get("text").Str())
 	}
 	return details
 }

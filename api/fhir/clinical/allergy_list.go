@@ -8,7 +8,7 @@ import (
 // maxUnrecognised limits the sections that a banner names.
 const maxUnrecognised = 20
 
-// AllergyList names the allergies of a patient's GP summaries briefly, and each once. The zero value is empty.
+// AllergyList names the allergies of a patient's GP summaries, each once and on one line. The zero value is empty.
 type AllergyList struct {
 	// Current also has a notice for any text about allergies that cannot be read. Ended has those no longer active.
 	Current, Ended []string
@@ -34,9 +34,9 @@ func (l *AllergyList) Add(g *GPSummary) {
 	for _, allergy := range g.Allergies {
 		switch {
 		case allergy.Ended:
-			l.Ended = l.with(l.Ended, allergy.Brief)
+			l.Ended = l.with(l.Ended, allergy.Line)
 		case allergy.Source != nil || allergy.Text == AwaitsReview:
-			l.Current = l.with(l.Current, allergy.Brief)
+			l.Current = l.with(l.Current, allergy.Line)
 		default:
 			l.Denial = allergy.Text
 		}

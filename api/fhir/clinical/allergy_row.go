@@ -13,19 +13,13 @@ var (
 		regexp.MustCompile(`(?i)\b(substance|agent|allergen)\b|^(drug|medication|medicine)( name| item)?$`),
 		regexp.MustCompile(`(?i)^description$`),
 	}
-	noteHeading = regexp.MustCompile(`(?i)\b(notes?|comments?|information)\b`)
-	endHeading  = regexp.MustCompile(`(?i)\b(end|ended|resolved|stopped|until)\b`)
 	// bareAnswer matches a cell that means nothing without its heading.
 	bareAnswer = regexp.MustCompile(`(?i)^(yes|y|n|true|false)$`)
 )
 
-// maxNoteCharacters is the length beyond which a description shortens a note.
-const maxNoteCharacters = 60
-
 // describeAllergy returns a row of an allergy table as one line, such as "Penicillin (Anaphylaxis, Severe)".
 //
-// Any column may hold the substance, so the headings only choose the cell that comes first. Every other cell follows,
-// except the date on which the allergy began or was recorded.
+// Any column may hold the substance, so the headings only choose the cell that comes first. Every other cell follows.
 func (b Block) describeAllergy(row Row) string {
 	name := b.nameColumn(row)
 	if name < 0 {
@@ -37,12 +31,8 @@ func (b Block) describeAllergy(row Row) string {
 		isDate := strings.TrimSpace(date.ReplaceAllString(strings.ToLower(cell), "")) == ""
 		switch {
 		case i == name, cell == "":
-		case cell == struckCell && strings.EqualFold(heading, "Date"):
-		case isDate && !endHeading.MatchString(heading):
-		case bareAnswer.MatchString(cell), statesAbsence(cell):
+		case isDate, cell == struckCell, bareAnswer.MatchString(cell), statesAbsence(cell):
 			details = append(details, join(": ", []string{heading, cell}))
-		case noteHeading.MatchString(heading):
-			details = append(details, shortenNote(cell))
 		default:
 			details = append(details, cell)
 		}
@@ -65,15 +55,4 @@ func (b Block) nameColumn(row Row) int {
 		}
 	}
 	return -1
-}
-
-// shortenNote returns the start of a long note, and says that there is more. It ends between words, so that no dose or
-// name is cut in two.
-func shortenNote(note string) string {
-	characters := []rune(note)
-	if len(characters) <= maxNoteCharacters {
-		return note
-	}
-	start := string(characters[:maxNoteCharacters*2/3])
-	return start[:strings.LastIndexByte(start, ' ')+1] + "… more in the summary"
 }

@@ -1,7 +1,6 @@
 package clinical
 
 import (
-	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -21,12 +20,12 @@ func allergiesOfTable(rows ...[]string) []string {
 
 func TestAllergyRowKeepsItsQualifiers(t *testing.T) {
 	for _, c := range []struct{ head, row, want string }{
-		{"Date|Description|Causative agent", "2009|Rash|Codeine", "Codeine (Rash)"},
+		{"Date|Description|Causative agent", "2009|Rash|Codeine", "Codeine (Date: 2009, Rash)"},
 		{"Description|Certainty", "Latex|Refuted", "Latex (Refuted)"},
-		{"Description|Start date|End date", "Egg|2001|2015", "Egg (End date: 2015)"},
+		{"Description|Start date|End date", "Egg|2001|2015", "Egg (Start date: 2001, End date: 2015)"},
 		{"Description|Severity|Status", "Egg|Unknown|No", "Egg (Severity: Unknown, Status: No)"},
 		{"Substance|Description", "Unknown|Hives", "Hives (Substance: Unknown)"},
-		{"Description|Notes", "Egg|" + strings.Repeat("very long ", 9), "Egg (" + strings.Repeat("very long ", 4) + "… more in the summary)"},
+		{"Description|Notes", "Egg|" + strings.Repeat("very long ", 9) + "note", "Egg (" + strings.Repeat("very long ", 9) + "note)"},
 	} {
 		got := allergiesOfTable(strings.Split(c.head, "|"), strings.Split(c.row, "|"))
 		if !slices.Equal(got, []string{c.want}) {
@@ -35,10 +34,11 @@ func TestAllergyRowKeepsItsQualifiers(t *testing.T) {
 	}
 }
 
-func TestEveryAllergyRowNamesItsSubstance(t *testing.T) {
+func TestTheListHasEveryCellOfAnAllergyRow(t *testing.T) {
 	headings := []string{"Date", "Description", "Causative agent", "Substance", "Allergen", "Reaction", "Severity",
 		"Certainty", "Status", "Supporting Information", "Notes", "Drug", "Type", "Term", "Cause", "End date"}
-	others := []string{"", "2009", "12-Mar-2015", "Rash", "Anaphylaxis", "Severe", "Unknown", "None", "Drug allergy", "Yes"}
+	others := []string{"", "2009", "12-Mar-2015", "Rash", "Anaphylaxis", "Severe", "Unknown", "None", "Drug allergy", "Yes",
+		"Collapsed in the waiting room about ten minutes after a first dose of the capsules"}
 	substances := []string{"Penicillin", "Ibuprofen", "Codeine", "Peanut", "Wasp venom", "Vitamin B12"}
 	for seed := range uint64(300) {
 		rng := rand.New(rand.NewPCG(seed, 0))
@@ -55,10 +55,13 @@ func TestEveryAllergyRowNamesItsSubstance(t *testing.T) {
 			row[column] = substance
 			rows = append(rows, row)
 		}
-		got := fmt.Sprint(allergiesOfTable(rows...))
-		for _, substance := range substances {
-			if !strings.Contains(got, substance) {
-				t.Fatalf("seed %d: %s is not in %s, from %q", seed, substance, got, rows)
+		got := allergiesOfTable(rows...)
+		for _, row := range rows[1:] {
+			isWhole := func(line string) bool {
+				return !slices.ContainsFunc(row, func(cell string) bool { return !strings.Contains(line, cell) })
+			}
+			if !slices.ContainsFunc(got, isWhole) {
+				t.Fatalf("seed %d: %q is not in %q, under %q", seed, row, got, head)
 			}
 		}
 	}

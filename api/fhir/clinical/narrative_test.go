@@ -10,7 +10,7 @@ func TestAllergiesOfANarrative(t *testing.T) {
 	const head = "<thead><tr><th>Date</th><th>Description</th></tr></thead>"
 	for div, want := range map[string]string{
 		`<div><p>Pen<b onclick="x">icillin</b> &amp; latex&nbsp;</p><ul><li>Nuts</li></ul></div>`:                       `["Penicillin & latex" "Nuts"] ""`,
-		`<div><table>` + head + `<tr><td>2009</td><td>Wasp<br/>sting</td></tr></table></div>`:                           `["Wasp sting"] ""`,
+		`<div><table>` + head + `<tr><td>2009</td><td>Wasp<br/>sting</td></tr></table></div>`:                           `["Wasp sting (Date: 2009)"] ""`,
 		`<div><table>` + head + `<tr><td>Latex</td><td/></tr></table></div>`:                                            `["Latex"] ""`,
 		`<table><tr><td>a<table><tr><td>b</td><td>c</td></tr></table></td></tr></table>`:                                `["a b c"] ""`,
 		`<div><table><tr><th>Penicillin</th></tr></table></div>`:                                                        `["Penicillin"] ""`,
@@ -65,7 +65,7 @@ func TestStruckOutTextIsLeftOut(t *testing.T) {
 		`<p><del>Nuts</p><p>Latex</p>`:                                                `["Latex"] true`,
 		`<p><del>Nuts<br/>Eggs</del></p><p>Latex</p>`:                                 `["Latex"] true`,
 		`<table>` + head + `<tr><td>2009</td><td><s>Nuts</s></td></tr></table>`:       `[] true`,
-		`<table>` + head + `<tr><td><s>2009</s></td><td>Nuts</td></tr></table>`:       `["Nuts"] true`,
+		`<table>` + head + `<tr><td><s>2009</s></td><td>Nuts</td></tr></table>`:       `["Nuts (Date: ` + struckCell + `)"] true`,
 		`<table><tr class="strikethrough"><td>a</td></tr><tr><td>b</td></tr></table>`: `["b"] true`,
 	} {
 		var s AllergyList

@@ -196,6 +196,8 @@ type userInfo struct {
 	Patient string            `json:"nhs_number,omitempty"`
 	Proof   string            `json:"identity_proofing_level,omitempty"`
 	Trust   string            `json:"vot,omitempty"`
+	// Expires is when the token expires, in seconds since 1970.
+	Expires int64 `json:"exp,omitempty"`
 }
 
 // ServeUser serves GET /oauth2/userinfo, which returns the token's user.
@@ -216,6 +218,9 @@ func (e *Endpoint) ServeUser(ctx context.Context, w http.ResponseWriter, r *http
 			info = userInfo{Subject: caller.Patient, Patient: caller.Patient, Proof: "P9", Trust: caller.IdentityProofing}
 		default:
 			return 0, fhir.SpineCodes.Forbidden("The token is of no user")
+		}
+		if !caller.Expires.IsZero() {
+			info.Expires = caller.Expires.Unix()
 		}
 		return 0, nil
 	})

@@ -96,6 +96,18 @@ function watchSession(url) {
   setInterval(check, 60000);
 }
 
+// watchExpiry clears the page when its token expires, even if the node cannot be reached. It compares the time of day,
+// because timers stand still while a computer sleeps.
+function watchExpiry({ lasts, ended }) {
+  const expires = Date.now() + Number(lasts);
+  const timer = setInterval(() => {
+    if (Date.now() < expires) return;
+    clearInterval(timer);
+    document.querySelector("main").replaceChildren("Your token has expired, and you are signed out.");
+    location.replace(ended);
+  }, 1000);
+}
+
 // keepFresh refetches the page periodically while it is visible. With data-rest it stops after that many seconds
 // without a key or pointer: each fetch of a record is an access in the audit log.
 function keepFresh(main) {
@@ -123,9 +135,11 @@ function keepFresh(main) {
       // The session has ended, the caller may no longer see this, or it is no longer this patient's: take it off the screen.
       if (answer.type === "opaqueredirect" || [403, 404, 409, 410].includes(answer.status)) return reload();
       if (!answer.ok) return warn("the node cannot update it now");
-      const page = new DOMParser().parseFromString(await answer.text(), "text/html");
-      keepingFocus(() => ["main", ".foot"].forEach((part) => morph(document.querySelector(part), page.querySelector(part))));
-      document.title = page.title;
+      if (answer.status !== 204) { // a page that never changes only asks whether it may stay
+        const page = new DOMParser().parseFromString(await answer.text(), "text/html");
+        keepingFocus(() => ["main", ".foot"].forEach((part) => morph(document.querySelector(part), page.querySelector(part))));
+        document.title = page.title;
+      }
       updated = clock();
       stale.textContent = "";
     } catch {
@@ -143,3 +157,4 @@ function keepFresh(main) {
 const live = document.querySelector("main[data-every]");
 if (live) keepFresh(live);
 if (document.body.dataset.alive) watchSession(document.body.dataset.alive);
+if (document.body.dataset.ended) watchExpiry(document.body.dataset);

@@ -62,20 +62,32 @@ func generatedPatient(rng *rand.Rand) (patient map[string]any, values []*string)
 }
 
 func TestEveryChangeShowsInVersionsAndComparisons(t *testing.T) {
-	for seed := range uint64(20) {
-		patient, values := generatedPatient(rand.New(rand.NewPCG(seed, 0)))
+	for seed := range uint64(300) {
+		rng := rand.New(rand.NewPCG(seed, 0))
+		patient, values := generatedPatient(rng)
 		before, _ := json.Marshal(patient)
-		for _, value := range values {
-			was := *value
-			*value = "CHANGED"
-			after, _ := json.Marshal(patient)
-			*value = was
-			history := web.ReadHistory(web.Response{Body: []byte(bundleOf(string(after), string(before)).body)}, web.Date)
-			rows := compareRows(web.Patient{Result: gjson.ParseBytes(before), Now: today}, web.Patient{Result: gjson.ParseBytes(after), Now: today})
-			rows = slices.DeleteFunc(rows, func(row comparedRow) bool { return !row.Differs })
-			for view, shown := range map[string]string{"versions": fmt.Sprint(history.Versions[0].Changes), "comparison": fmt.Sprint(rows)} {
-				if !strings.Contains(shown, was) || !strings.Contains(shown, "CHANGED") {
-					t.Fatalf("seed %d: the %s lacks the change of %s in %s: %s", seed, view, was, before, shown)
+		var want []string
+		for _, i := range rng.Perm(len(values))[:1+rng.IntN(5)] {
+			was := *values[i]
+			*values[i] = []string{strings.ToLower(was), was[:4] + " " + was[4:], was[:4] + "," + was[4:], was + "0"}[rng.IntN(4)]
+			want = append(want, was, *values[i])
+		}
+		after, _ := json.Marshal(patient)
+		history := web.ReadHistory(web.Response{Body: []byte(bundleOf(string(after), string(before)).body)}, web.Date)
+		var compared []string
+		for _, row := range compareRows(web.Patient{Result: gjson.ParseBytes(before)}, web.Patient{Result: gjson.ParseBytes(after)}) {
+			for _, word := range slices.Concat(slices.Concat(row.Cells[0].Lines, row.Cells[1].Lines)...) {
+				if row.Differs {
+					compared = append(compared, word.Text)
+				}
+			}
+		}
+		for view, shown := range map[string]string{
+			"versions": fmt.Sprint(history.Versions[0].Changes), "comparison": strings.Join(compared, " "),
+		} {
+			for _, value := range want {
+				if !strings.Contains(shown, value) {
+					t.Fatalf("seed %d: the %s lacks %q, from %s to %s: %s", seed, view, value, before, after, shown)
 				}
 			}
 		}
@@ -88,7 +100,7 @@ func TestOneChangeDoesNotHideAnother(t *testing.T) {
 			"extension":[{"url":"interpreterRequired","valueBoolean":%v}]}]}`, phone, interpreter)
 	}
 	history := web.ReadHistory(web.Response{Body: []byte(bundleOf(version("2", false), version("1", true)).body)}, web.Date)
-	const want = "[{Phone 1 2} {Communication interpreter required: true interpreter required: false}]"
+	const want = "[{Phone 1 2} {Language interpreter required: true interpreter required: false}]"
 	if got := fmt.Sprint(history.Versions[0].Changes); got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
@@ -159,6 +171,8 @@ func TestDocuments(t *testing.T) {
 		{200, "", "", true, []string{incomplete}},
 		{200, "text/html", `"><script>`, false, []string{`sandbox srcdoc="&#34;&gt;&lt;script&gt;"`}},
 		{200, "application/fhir+json", "{}", false, []string{"filename=document.json"}},
+		{200, "image/tiff", "II*", false, []string{"filename=document.tiff"}},
+		{200, "text/rtf", `{\rtf1}`, false, []string{"filename=document.rtf"}},
 		{302, "text/html", "", false, []string{"pointed to another address"}},
 		{401, "text/html", "", false, []string{"did not allow you to open it"}},
 	} {
@@ -198,7 +212,7 @@ func TestARepeatedEntryIsAChange(t *testing.T) {
 	const entry = `{"relationship":[{"text":"Carer"}]}`
 	history := bundleOf(`{"contact":[`+entry+`,`+entry+`]}`, `{"contact":[`+entry+`]}`)
 	changes := web.ReadHistory(web.Response{Body: []byte(history.body)}, web.Date).Versions[0].Changes
-	if got := fmt.Sprint(changes); !strings.Contains(got, "Contacts  relationship: Carer") {
+	if got := fmt.Sprint(changes); !strings.Contains(got, "In an emergency  relationship: Carer") {
 		t.Errorf("got %s", got)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"html/template"
 	"mime"
 	"net/http"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -79,6 +80,16 @@ func (v *view) document(w http.ResponseWriter, r *http.Request, s session, about
 		fail(read, "")
 		return
 	}
+	page.Patient = web.Patient{Result: gjson.ParseBytes(read.Body), Now: v.Now()}
+	if page.Restricted() {
+		v.notice(w, r, http.StatusForbidden, web.Notice{Heading: "The document could not be opened", Text: restrictedDocument,
+			Calls: []web.Response{read}, Next: page.Back})
+		return
+	}
+	if isRefresh(r) { // the document stays as it arrived
+		w.WriteHeader(http.StatusNoContent)
+		return
+	}
 	resp, sent := client.Stream(w, web.Request{Target: "/ssp/document" + parameters}, func(from http.Header) bool {
 		if isShown(from) && !r.URL.Query().Has("download") {
 			return false
@@ -93,18 +104,20 @@ func (v *view) document(w http.ResponseWriter, r *http.Request, s session, about
 		fail(resp, documentProblem(resp))
 		return
 	}
-	page.Patient, page.Calls = web.Patient{Result: gjson.ParseBytes(read.Body), Now: v.Now()}, []web.Response{read, resp}
+	page.Calls = []web.Response{read, resp}
 	page.setContent(resp)
 	w.Header().Set("Content-Security-Policy", documentPolicy)
-	v.pages.Render(w, http.StatusOK, "document", v.page(r, "A document", findPath, page))
+	v.pages.Render(w, http.StatusOK, "document", v.livePage(r, "A document", page))
 }
+
+const restrictedDocument = "The record is restricted or withdrawn. Ask the organisation that holds the document."
 
 // documentProblem explains an error of the retrieval proxy or of the provider.
 func documentProblem(resp web.Response) string {
 	const holder = "The system that holds the document "
 	switch code := resp.Get("issue.0.diagnostics").Str; {
 	case code == "PATIENT_SENSITIVE":
-		return "The record is restricted or withdrawn. Ask the organisation that holds the document."
+		return restrictedDocument
 	case code == "POINTER_CHECK_FAILED":
 		return "The document is no longer shared, or your organisation may not open it."
 	case strings.Contains(code, "_ENDPOINT_URL_"), strings.HasPrefix(code, "TOO_MANY_REQUESTS"):
@@ -127,10 +140,28 @@ func mediaType(header http.Header) (kind, encoding string) {
 	return kind, parameters["charset"]
 }
 
-// isShown reports whether a page can show a response. Viewers such as the one for PDF do not work in a sandbox.
+// inlineTypes lists the types that every browser can show on a page. Viewers such as the one for PDF do not work in a
+// sandbox.
+var inlineTypes = []string{
+	"text/plain", "text/html", "text/xml", "text/csv", "image/png", "image/jpeg", "image/gif", "image/webp", "image/bmp",
+	"image/svg+xml",
+}
+
+// fileExtensions has the usual extension of each type. The system's tables list rare ones first, and differ by machine.
+var fileExtensions = map[string]string{
+	"application/pdf": ".pdf", "application/rtf": ".rtf", "application/msword": ".doc", "application/dicom": ".dcm",
+	"application/json": ".json", "application/xml": ".xml", "application/zip": ".zip",
+	"application/vnd.openxmlformats-officedocument.wordprocessingml.document": ".docx",
+	"application/vnd.oasis.opendocument.text":                                 ".odt",
+	"text/plain": ".txt", "text/html": ".html", "text/xml": ".xml", "text/csv": ".csv", "text/rtf": ".rtf",
+	"image/png": ".png", "image/jpeg": ".jpg", "image/gif": ".gif", "image/webp": ".webp", "image/bmp": ".bmp",
+	"image/svg+xml": ".svg", "image/tiff": ".tiff",
+}
+
+// isShown reports whether a page can show a response.
 func isShown(header http.Header) bool {
 	kind, _ := mediaType(header)
-	return header.Get("Content-Encoding") == "" && (strings.HasPrefix(kind, "text/") || strings.HasPrefix(kind, "image/"))
+	return header.Get("Content-Encoding") == "" && slices.Contains(inlineTypes, kind)
 }
 
 // setContent sets what the page shows of a response that is empty, or for which isShown is true.
@@ -168,11 +199,9 @@ func setDownloadHeaders(to, from http.Header) {
 	to.Set("Content-Security-Policy", downloadPolicy)
 	to["Content-Length"], to["Content-Encoding"] = from["Content-Length"], from["Content-Encoding"]
 	kind, _ := mediaType(from)
-	name := "document"
-	if _, syntax, found := strings.Cut(kind, "+"); found && (syntax == "json" || syntax == "xml") {
+	name := "document" + fileExtensions[kind]
+	if _, syntax, _ := strings.Cut(kind, "+"); fileExtensions[kind] == "" && (syntax == "json" || syntax == "xml") {
 		name += "." + syntax
-	} else if extensions, _ := mime.ExtensionsByType(kind); len(extensions) > 0 {
-		name += extensions[0]
 	}
 	to.Set("Content-Disposition", "attachment; filename="+name)
 }

@@ -22,6 +22,8 @@ type findPage struct {
 	Problem string
 	// Mismatch is set if the line has an NHS number whose patient has another name or birth date.
 	Mismatch bool
+	// If set, Replaced is that number, which now leads to another.
+	Replaced string
 	// Matches agree with all that was typed. Close ones were found by sound, or by a former name.
 	Matches, Close []hit
 	// TooMany is set if an exact search had too many matches, and TooManyClose if a fuzzy search did.
@@ -162,6 +164,9 @@ func (v *view) confirmNumber(w http.ResponseWriter, r *http.Request, s session, 
 		h.Address = web.Address(addresses[0])
 	}
 	body.Mismatch, body.Close = true, []hit{h}
+	if p.Number() != string(t.number) {
+		body.Replaced = string(t.number)
+	}
 	v.pages.Render(w, http.StatusOK, "find", v.page(r, "Find a person", findPath, body))
 }
 
@@ -195,7 +200,7 @@ type search struct {
 	bySound bool
 }
 
-// searches returns up to twelve requests for the query, exact ones first.
+// searches returns up to twenty requests for the query, exact ones first.
 func (t searchLine) searches(now time.Time) (all []search) {
 	births := t.births
 	if births == nil { // the API requires a birth date, but accepts a range
@@ -227,9 +232,11 @@ func (t searchLine) searches(now time.Time) (all []search) {
 	for _, n := range t.names {
 		add(n, false)
 	}
-	n := t.names[0]
-	if enough := len(n.given) > 0 || t.gender != "" && t.postcode != ""; enough && !strings.Contains(n.family+strings.Join(n.given, "")+t.postcode, "*") {
-		add(n, true)
+	for _, n := range t.names {
+		hasEnough := len(n.given) > 0 || t.gender != "" && t.postcode != ""
+		if hasEnough && !strings.Contains(n.family+strings.Join(n.given, "")+t.postcode, "*") {
+			add(n, true)
+		}
 	}
 	return all
 }

@@ -4,7 +4,6 @@ import (
 	"net/http"
 	"net/url"
 	"path"
-	"strings"
 	"time"
 
 	"github.com/tidwall/gjson"
@@ -136,9 +135,7 @@ func (o officeRequest) previewPair(number, other string) preview {
 type preview struct {
 	web.Response
 	Warnings []string
-	// Differences names the details in which the two records of a merge differ.
-	Differences []string
-	Records     []recordCount
+	Records  []recordCount
 }
 
 // state returns the state of the records that were previewed, or "" if the preview has failed.
@@ -172,9 +169,6 @@ func (o officeRequest) preview(operation string, all ...parameter) preview {
 	p.Warnings = web.Texts(p.Get(`parameter.#(name=="outcome").resource.issue.#(severity=="warning")#.diagnostics`))
 	for i, warning := range p.Warnings {
 		p.Warnings[i] = inOfficeWords(warning)
-	}
-	for _, one := range parametersNamed(p.Response, "difference") {
-		p.Differences = append(p.Differences, strings.ToLower(web.Label(one.Get("valueString").Str)))
 	}
 	for _, one := range parametersNamed(p.Response, "records") {
 		p.Records = append(p.Records, recordCount{partOf(one, "patient-identifier", "valueIdentifier.value").Str,

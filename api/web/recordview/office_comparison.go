@@ -1,7 +1,6 @@
 package recordview
 
 import (
-	"slices"
 	"strings"
 
 	"github.com/tidwall/gjson"
@@ -45,7 +44,7 @@ type comparedWord struct {
 func (o officeRequest) compare(labels ...string) (c comparison, ok bool) {
 	c.Calls = o.api().DoAll(readPatient(o.Number), readPatient(o.Other))
 	for i, asked := range []string{o.Number, o.Other} {
-		if !o.require(c.Calls[i], "One of the records could not be read") {
+		if !o.require(c.Calls[i], "The record "+web.Number(asked)+" could not be read") {
 			return c, false
 		}
 		p := web.Patient{Result: gjson.ParseBytes(c.Calls[i].Body), Now: o.Now()}
@@ -58,59 +57,34 @@ func (o officeRequest) compare(labels ...string) (c comparison, ok bool) {
 // OnePatient reports whether both numbers already lead to the same record.
 func (c comparison) OnePatient() bool { return c.Columns[0].Number() == c.Columns[1].Number() }
 
-// Differences counts the rows that differ.
-func (c comparison) Differences() (n int) {
+// Differences returns the labels of the rows that differ, in lower case.
+func (c comparison) Differences() (labels []string) {
 	for _, row := range c.Rows {
 		if row.Differs {
-			n++
+			labels = append(labels, strings.ToLower(row.Label))
 		}
 	}
-	return n
+	return labels
 }
 
-// comparedFacts returns a patient's details, always with the same labels. The birth order distinguishes twins.
-func comparedFacts(p web.Patient) []web.Fact {
-	fact := func(label, value string) web.Fact {
-		if value == "" {
-			return web.Fact{Label: label}
-		}
-		return web.Fact{Label: label, Values: []string{value}}
-	}
-	restriction := "unrestricted"
-	if p.Restricted() {
-		restriction = "restricted"
-	}
-	return append([]web.Fact{
-		fact("Name", web.Name(p.UsualName())), fact("Born", web.Date(p.Get("birthDate").Str)),
-		fact("Birth order", p.Get("multipleBirthInteger").String()), fact("Gender", p.Get("gender").Str),
-		fact("Died", p.Died()), fact("Restriction", restriction),
-	}, p.Facts()...)
-}
-
-// compareRows returns a row for each detail that either patient has, or may have.
+// compareRows returns a row for each detail that either patient has.
 func compareRows(a, b web.Patient) (rows []comparedRow) {
-	patients, facts := [2]web.Patient{a, b}, [2][]web.Fact{comparedFacts(a), comparedFacts(b)}
-	for _, c := range web.Contrasts(patients, facts, normal) {
-		for side := range facts {
-			facts[side] = append(facts[side], web.Fact{Label: c.Label, Values: c.Values[side]})
-		}
-	}
-	for i, fact := range facts[0] {
-		row, values := comparedRow{Label: fact.Label}, [2][]string{fact.Values, facts[1][i].Values}
+	patients := [2]web.Patient{a, b}
+	for _, c := range web.Contrasts(patients) {
+		row := comparedRow{Label: c.Label}
 		for side, p := range patients {
-			row.Cells[side].Withheld = p.Restricted() && len(values[side]) == 0
+			row.Cells[side].Withheld = p.Restricted() && len(c.Values[side]) == 0
 		}
-		withheld := row.Cells[0].Withheld || row.Cells[1].Withheld
-		if len(values[0])+len(values[1]) == 0 && !withheld {
-			continue
-		}
-		row.Differs = !withheld && !slices.Equal(normalised(values[0]), normalised(values[1]))
+		row.Differs = c.Differs() && !row.Cells[0].Withheld && !row.Cells[1].Withheld
 		for side := range patients {
-			others := normalised(strings.Fields(strings.Join(values[1-side], " ")))
-			for _, value := range values[side] {
+			others := map[string]bool{}
+			for word := range strings.FieldsSeq(strings.Join(c.Values[1-side], " ")) {
+				others[strings.TrimRight(word, ",;")] = true
+			}
+			for _, value := range c.Values[side] {
 				var line []comparedWord
 				for word := range strings.FieldsSeq(value) {
-					line = append(line, comparedWord{word, row.Differs && !slices.Contains(others, normal(word))})
+					line = append(line, comparedWord{word, row.Differs && !others[strings.TrimRight(word, ",;")]})
 				}
 				row.Cells[side].Lines = append(row.Cells[side].Lines, line)
 			}
@@ -118,18 +92,4 @@ func compareRows(a, b web.Patient) (rows []comparedRow) {
 		rows = append(rows, row)
 	}
 	return rows
-}
-
-// normal returns text without the differences of case, spaces and commas.
-func normal(text string) string {
-	return strings.ToUpper(strings.NewReplacer(" ", "", ",", "").Replace(text))
-}
-
-// normalised returns the normal forms of texts, sorted.
-func normalised(texts []string) (all []string) {
-	for _, text := range texts {
-		all = append(all, normal(text))
-	}
-	slices.Sort(all)
-	return all
 }

@@ -18,7 +18,13 @@ import (
 func TestComparisonMarksOnlyKnownDifferences(t *testing.T) {
 	const home = `"address":[{"line":["7 Mill Lane"],"postalCode":"LS1 6AE"}]`
 	for _, c := range []struct{ a, b, want string }{
-		{home, `"address":[{"line":["7 MILL LANE"],"postalCode":"LS16AE"}]`, ""},
+		{home, `"address":[{"postalCode":"LS1 6AE","id":"2","line":["7 Mill Lane"]}]`, ""},
+		{`"address":[{"line":["Flat 1, 23 High Street"]}]`, `"address":[{"line":["Flat 12, 3 High Street"]}]`,
+			"Address: 1, 23 12, 3"},
+		{`"name":[{"family":"Macdonald"}]`, `"name":[{"family":"MacDonald"}]`, "Name: Macdonald MacDonald"},
+		{`"name":[{"given":["Ann","Mary"]}]`, `"name":[{"given":["Mary","Ann"]}]`, "Name:"},
+		{`"contact":[{"relationship":[{"coding":[{"system":"x/v2-0131","code":"C"}]}]}]`, "",
+			"In an emergency: relationship: Emergency contact (C in v2-0131)"},
 		{home, `"address":[{"line":["9 Mill Lane"],"postalCode":"LS1 6AE"}]`, "Address: 7 9"},
 		{`"gender":"male"`, "", "Gender: male"},
 		{`"multipleBirthInteger":1`, `"multipleBirthInteger":2`, "Birth order: 1 2"},

@@ -206,7 +206,7 @@ func (p personPage) timeline() (all []timelineEntry) {
 	}
 	for _, r := range p.Registries {
 		for _, one := range r.Items {
-			add(one.Date, one.Name, web.Join(". ", one.Tests, "Current status: "+one.Status))
+			add(one.Date, one.Name, web.Join(". ", one.Flag, one.Tests, "Current status: "+one.Status))
 		}
 	}
 	for _, one := range p.Summary.Items {

@@ -89,7 +89,7 @@ func FuzzTyped(f *testing.F) {
 				t.Errorf("%s: %v", s.Target, err)
 			}
 		}
-		if len(searches) == 0 || len(searches) > 12 {
+		if len(searches) == 0 || len(searches) > 20 {
 			t.Errorf("%d searches", len(searches))
 		}
 	})

@@ -47,6 +47,10 @@ type session struct {
 	// Role is the id of the role that the user acts in, and Organisation the code of its organisation.
 	Role         string `json:"role,omitempty"`
 	Organisation string `json:"organisation,omitempty"`
+	// Undecided is set until a user with several roles has chosen one.
+	Undecided bool `json:"undecided,omitempty"`
+	// If set, Expires is when the token expires, on the cluster's clock.
+	Expires time.Time `json:"expires,omitzero"`
 	// User is the user's display name. It is never an NHS number.
 	User string `json:"user"`
 	// Patient is set for a patient's token.
@@ -75,11 +79,19 @@ func (v *view) withSession(next http.Handler) http.Handler {
 		case err != nil && strings.HasPrefix(r.URL.Path, findPath):
 			v.sessionsFailed(w, r, "Your session could not be checked")
 			return
+		case s.Undecided && needsRole(r.URL.Path):
+			http.Redirect(w, r, signInPath, http.StatusSeeOther)
+			return
 		case s.Token != "":
 			r = r.WithContext(context.WithValue(r.Context(), sessionKey{}, s))
 		}
 		next.ServeHTTP(w, r)
 	})
+}
+
+// needsRole reports whether a path is that of a page which calls the API as the user.
+func needsRole(path string) bool {
+	return strings.HasPrefix(path, findPath) && path != signInPath && path != signOutPath
 }
 
 // loadSession returns the cookie's session, or the zero value if it has none.
@@ -120,7 +132,7 @@ func (v *view) begin(w http.ResponseWriter, r *http.Request, s *session) bool {
 	if s.Key == [len(s.Key)]byte{} {
 		_, _ = rand.Read(s.Key[:]) // never fails
 	}
-	text, _ := json.Marshal(s) // strings and booleans
+	text, _ := json.Marshal(s) // strings, booleans and a time that the API has sent
 	err := v.Sessions.Put(ctx, s.id(), s.cipher().Seal(nil, nil, text, []byte(cookieName)))
 	if former, ok := sessionOf(r); err == nil && ok && former.Key != s.Key {
 		err = v.Sessions.Delete(ctx, former.id())

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
@@ -55,6 +56,24 @@ func (v *view) askToSignIn(w http.ResponseWriter, r *http.Request, status int, f
 	v.pages.Render(w, status, "sign-in", v.page(r, "Sign in", findPath, form))
 }
 
+// signInPage asks for a token, or for the role of a user who has not chosen one.
+func (v *view) signInPage(w http.ResponseWriter, r *http.Request) {
+	var form signInForm
+	if s, _ := sessionOf(r); s.Undecided {
+		form.Roles = v.roleChoices(r, rolesOf(v.userInfo(r, s.Token)))
+	}
+	v.askToSignIn(w, r, http.StatusOK, form)
+}
+
+func (v *view) userInfo(r *http.Request, token string) web.Response {
+	return v.client(r, session{Token: token}).Do(web.Request{Target: "/oauth2/userinfo"})
+}
+
+func rolesOf(info web.Response) (roles []access.UserRole) {
+	_ = json.Unmarshal([]byte(info.Get("nhsid_nrbac_roles").Raw), &roles) // absent for patients and in a sandbox
+	return roles
+}
+
 // signIn handles the sign-in form, which supplies a token, a choice of role or, in a sandbox, a persona.
 func (v *view) signIn(w http.ResponseWriter, r *http.Request) {
 	var s session
@@ -75,7 +94,7 @@ func (v *view) signIn(w http.ResponseWriter, r *http.Request) {
 		v.askToSignIn(w, r, http.StatusBadRequest, signInForm{Problem: "That is not an access token. Paste the value of access_token."})
 		return
 	}
-	info := v.client(r, session{Token: s.Token}).Do(web.Request{Target: "/oauth2/userinfo"})
+	info := v.userInfo(r, s.Token)
 	if !info.OK() {
 		problem := info.Reason()
 		switch info.Status {
@@ -87,10 +106,13 @@ func (v *view) signIn(w http.ResponseWriter, r *http.Request) {
 		v.askToSignIn(w, r, max(info.Status, http.StatusBadRequest), signInForm{Problem: problem})
 		return
 	}
-	var roles []access.UserRole
-	_ = json.Unmarshal([]byte(info.Get("nhsid_nrbac_roles").Raw), &roles) // absent for patients and in a sandbox
+	roles := rolesOf(info)
 	chosen := slices.IndexFunc(roles, func(role access.UserRole) bool { return len(roles) == 1 || role.ID == r.PostFormValue("role") })
 	s.User, s.Patient = "user "+info.Get("sub").Str, info.Get("nhs_number").Exists()
+	s.Undecided = chosen < 0 && len(roles) > 1
+	if expiry := info.Get("exp"); expiry.Exists() {
+		s.Expires = time.Unix(expiry.Int(), 0).UTC()
+	}
 	switch {
 	case s.Patient:
 		s.User = "a patient"
@@ -105,7 +127,7 @@ func (v *view) signIn(w http.ResponseWriter, r *http.Request) {
 	if !v.begin(w, r, &s) {
 		return
 	}
-	if chosen < 0 && len(roles) > 1 {
+	if s.Undecided {
 		v.askToSignIn(w, r, http.StatusOK, signInForm{Roles: v.roleChoices(r, roles)})
 		return
 	}

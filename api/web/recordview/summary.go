@@ -129,9 +129,6 @@ func (s *summary) addDocument(g *clinical.GPSummary, restricted bool) {
 	}
 	coded := clinical.Section{Title: "Coded allergies"}
 	for _, allergy := range g.Allergies {
-		if restricted {
-			allergy.Text = allergy.Brief
-		}
 		coded.Blocks = append(coded.Blocks, clinical.Block{Text: allergy.Text})
 	}
 	if coded.Blocks != nil {

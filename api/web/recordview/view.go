@@ -81,7 +81,7 @@ func Handler(c Config) http.Handler {
 		mux.HandleFunc("POST "+findPath+"example", v.example)
 	}
 	if c.Access != Gateway {
-		mux.HandleFunc("GET "+signInPath, func(w http.ResponseWriter, r *http.Request) { v.askToSignIn(w, r, http.StatusOK, signInForm{}) })
+		mux.HandleFunc("GET "+signInPath, v.signInPage)
 		mux.HandleFunc("POST "+signInPath, v.signIn)
 		mux.HandleFunc("POST "+signOutPath, func(w http.ResponseWriter, r *http.Request) { v.endSession(w, r, "/") })
 		mux.HandleFunc("GET "+findPath+"{$}", v.findForm)
@@ -140,6 +140,9 @@ func (v *view) page(r *http.Request, title, current string, body any) web.Page {
 	}
 	if signedIn && strings.HasPrefix(r.URL.Path, findPath) && r.URL.Path != signInPath {
 		p.Alive = s.seal(alivePath, "")
+		if !s.Expires.IsZero() {
+			p.Lasts, p.Ended = max(s.Expires.Sub(v.Now()), 0), endedURL
+		}
 	}
 	return p
 }
@@ -158,21 +161,30 @@ func (v *view) client(r *http.Request, s session) web.Client {
 	if s.Token != "" {
 		header["Authorization"] = "Bearer " + s.Token
 	}
-	if r.Header.Get("Vertebra-Refresh") != "" { // lets auditors distinguish automatic refreshes
+	if isRefresh(r) { // lets auditors distinguish automatic refreshes
 		header["Vertebra-Reason"] = "record view: update of an open page"
 	}
 	return web.Client{Handler: v.API, Browser: r, Header: header, ShowToken: v.Access == Sandbox}
 }
 
+// isRefresh reports whether the script has sent a request to update an open page.
+func isRefresh(r *http.Request) bool { return r.Header.Get("Vertebra-Refresh") != "" }
+
 // sealed returns a handler that decrypts the last segment of the URL and passes it to serve.
 func (v *view) sealed(serve func(http.ResponseWriter, *http.Request, session, string)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		s, signedIn := sessionOf(r)
+		text, ok := s.open(r.URL.Path)
+		if r.Method == http.MethodPost && (!ok || !signedIn) {
+			v.notice(w, r, http.StatusForbidden, web.Notice{Heading: "Nothing was changed",
+				Text: "The session in which you opened the form has ended. Sign in, and open it again.",
+				Next: web.Link{Text: "Sign in", URL: signInPath}})
+			return
+		}
 		if !signedIn && v.Access != Sandbox {
 			http.Redirect(w, r, signInPath, http.StatusSeeOther)
 			return
 		}
-		text, ok := s.open(r.URL.Path)
 		if !ok {
 			v.notice(w, r, http.StatusNotFound, web.Notice{Heading: "This link is no longer valid",
 				Text: "To protect the patient, a link to a record or a search works only in the session that opened it."})

@@ -74,14 +74,14 @@ func summaryWith(resources ...string) map[string]reply {
 		summariesPath + "/DocumentReference": bundleOf(`{"resourceType":"DocumentReference"}`)}
 }
 
-func TestARestrictedRecordShowsItsAllergiesButNoNotes(t *testing.T) {
+func TestARestrictedRecordShowsItsAllergiesWhole(t *testing.T) {
 	replies := summaryWith(`{"resourceType":"Composition","section":[
 		{"title":"Allergies","section":[{"title":"Drugs","text":{"div":"Penicillin"}}]},
 		{"title":"Medicines","section":[{"title":"Collection","text":{"div":"Pier Pharmacy"}}]}]}`,
-		`{"resourceType":"AllergyIntolerance","code":{"text":"Drug allergy"},"note":[{"text":"Seen at Pier Clinic"}],
+		`{"resourceType":"AllergyIntolerance","code":{"text":"Drug allergy"},"note":[{"text":"Also with cefalexin"}],
 		"reaction":[{"substance":{"text":"Ceftriaxone"},"manifestation":[{"text":"Anaphylaxis"}]}]}`)
-	const banner = "Allergies: Penicillin; Drug allergy (Ceftriaxone, Anaphylaxis)"
-	checkTexts(t, renderPerson(session{}, adult, replies), banner, "Pier Clinic", "Pier Pharmacy",
+	const banner = "Allergies: Penicillin; Drug allergy (Ceftriaxone, Anaphylaxis, Also with cefalexin)"
+	checkTexts(t, renderPerson(session{}, adult, replies), banner, "Pier Pharmacy",
 		"Allergies: Drugs Penicillin", "!no text here")
 	checkTexts(t, renderPerson(session{}, restricted, replies), banner, "!Pier", "Part of the medicines is not shown")
 }
