@@ -187,6 +187,8 @@ func (all Services) Errors() []service.ErrorMapping {
 			fmt.Sprintf("The record would be too large: one write may have %d bytes", record.MaxMutationBytes)))},
 		{Name: "context.DeadlineExceeded", Is: service.Equals(context.DeadlineExceeded), Issue: always(issues.ServiceUnavailable()), Code: codes.DeadlineExceeded, Retry: later},
 		{Name: "context.Canceled", Is: service.Equals(context.Canceled), Issue: always(issues.ServiceUnavailable()), Code: codes.Canceled, Retry: later},
+		{Name: "record.ErrCollected", Is: service.Equals(record.ErrCollected), Fault: true},
+		{Name: "record.ErrMisplaced", Is: service.Equals(record.ErrMisplaced), Fault: true},
 		{Name: "record.ErrCorrupt", Is: service.Equals(record.ErrCorrupt), Code: codes.DataLoss, Fault: true},
 		{Name: "index.ErrClosed", Is: service.Equals(index.ErrClosed), Issue: always(issues.ServiceUnavailable()), Retry: later},
 		{Name: "index.ErrFailed", Is: service.Equals(index.ErrFailed), Issue: always(issues.ServiceUnavailable()), Retry: later},
