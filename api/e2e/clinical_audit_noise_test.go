@@ -18,7 +18,7 @@ func (s *spine) serveAsProduction(through backend.Cluster) {
 	s.handler = handlerOf(s.t, s.edge)
 }
 
-// No patient is in any numerator, so only noise can make one positive. It does that for two in five.
+// No patient is in any numerator, so only noise can make one positive. It does that for one in three.
 func TestAuditsHaveNoiseThatRepeats(t *testing.T) {
 	clustertest.Simulate(t, func(t *testing.T) {
 		s := newSpine(t)
@@ -50,8 +50,14 @@ func TestAuditsHaveNoiseThatRepeats(t *testing.T) {
 		}
 		// Another patient changes the noise, although the criteria and the numerators stay the same.
 		s.load(someoneAt(112).line("U", registeredA, ""))
-		if later := numerators(); later == first {
+		later := numerators()
+		if later == first {
 			t.Errorf("the numerators are still %s", later)
+		}
+		// So does a change of a patient's record that leaves every population as it is.
+		s.load(someoneAt(112).but(func(d *details) { d.gender = "other" }).line("U", registeredA, ""))
+		if changed := numerators(); changed == later {
+			t.Errorf("after a change of a record, the numerators are still %s", changed)
 		}
 		// An older node could not continue a job whose tally seeds the noise.
 		s.serveAsProduction(notFinalised{s})

@@ -3,6 +3,7 @@ package bulk
 import (
 	"context"
 	"errors"
+	"hash/crc32"
 	"slices"
 	"time"
 
@@ -27,10 +28,14 @@ type counter struct {
 	groups [][][]condition
 	// byType has the distinct criteria by resource type.
 	byType map[string][]*criterion
+	// types lists the resource types that the audit reads.
+	types []string
 
 	// tested lists the types that have been read for the current patient, and practice is set with the type Patient.
 	tested   []string
 	practice string
+	// records is the sum of the checksums of the resources of those types, if the report will have noise.
+	records uint32
 }
 
 // criterion is a filter that the period restricts.
@@ -50,7 +55,7 @@ type condition struct {
 
 // newCounter continues the audit of an exporter.
 func newCounter(ctx context.Context, x *exporter) (c *counter, err error) {
-	c = &counter{x: x, byType: map[string][]*criterion{}}
+	c = &counter{x: x, byType: map[string][]*criterion{}, types: x.Evaluation.types()}
 	for _, g := range x.Evaluation.Groups {
 		populations := make([][]condition, len(g.Populations))
 		for kind, criteria := range g.Populations {
@@ -116,8 +121,9 @@ func (c *counter) visit(ctx context.Context, p *person) error {
 	if eligible, err := p.isAudited(ctx, c.x.Evaluation.Period); !eligible || err != nil {
 		return err
 	}
-	c.tested, c.practice = c.tested[:0], ""
-	counted, member := false, uint64(0)
+	c.tested, c.practice, c.records = c.tested[:0], "", 0
+	var counted bool
+	var fingerprint measure.Fingerprint
 	for group, populations := range c.groups {
 		for population, conditions := range populations {
 			if belongs, err := c.meets(ctx, p, conditions); err != nil {
@@ -129,9 +135,12 @@ func (c *counter) visit(ctx context.Context, p *person) error {
 				return err
 			}
 			if !counted && c.x.Evaluation.Noisy {
-				member = memberHash(c.x.pseudonyms, p.number)
+				var err error
+				if fingerprint, err = c.fingerprint(ctx, p); err != nil {
+					return err
+				}
 			}
-			if !c.tally.Add(c.practice, group, population, member) {
+			if !c.tally.Add(c.practice, group, population, fingerprint) {
 				return errTooManyPractices
 			}
 			counted = true
@@ -141,6 +150,17 @@ func (c *counter) visit(ctx context.Context, p *person) error {
 		c.x.members.add(p.number, true) // for the patient's access record
 	}
 	return nil
+}
+
+// fingerprint returns the current patient's contribution to the noise. It reads every type that the Measure names, so
+// that whether a change of a resource changes the noise does not depend on the populations that the patient is in.
+func (c *counter) fingerprint(ctx context.Context, p *person) (measure.Fingerprint, error) {
+	for _, resourceType := range c.types {
+		if err := c.test(ctx, p, resourceType); err != nil {
+			return measure.Fingerprint{}, err
+		}
+	}
+	return measure.Fingerprint{Member: memberHash(c.x.pseudonyms, p.number), Records: c.records}, nil
 }
 
 func (c *counter) meets(ctx context.Context, p *person, conditions []condition) (bool, error) {
@@ -168,6 +188,9 @@ func (c *counter) test(ctx context.Context, p *person, resourceType string) erro
 			return
 		}
 		r = c.x.filterView(r)
+		if c.x.Evaluation.Noisy {
+			c.records += crc32.ChecksumIEEE(r.Body)
+		}
 		if resourceType == "Patient" {
 			c.practice = people.CurrentPractice(r.Body, c.x.Moment.Time)
 		}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"maps"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -22,14 +23,17 @@ type survey struct {
 const surveyedPractices = 500
 
 // run returns each listed practice's reported counts. The first patients of a practice are the same in every survey.
-func (s survey) run(t *testing.T) map[string][]int64 {
+func (s survey) run(t *testing.T) map[string][]int64 { return s.runWith(t, func(*Tally) {}) }
+
+// runWith is like run, but lets change alter the tally before it is reported.
+func (s survey) runWith(t *testing.T, change func(*Tally)) map[string][]int64 {
 	g := stratified
 	g.Populations[Initial].Include = []string{s.initial}
 	tally := NewTally([]Group{g})
 	for practice := range uint64(surveyedPractices) {
 		hashes := rand.New(rand.NewPCG(practice, 0))
 		for i := range s.patients {
-			member := hashes.Uint64()
+			member := Fingerprint{Member: hashes.Uint64(), Records: hashes.Uint32()}
 			tally.Add(fmt.Sprint("A", practice), 0, Initial, member)
 			tally.Add(fmt.Sprint("A", practice), 0, Denominator, member)
 			if i < s.cases {
@@ -37,6 +41,7 @@ func (s survey) run(t *testing.T) map[string][]int64 {
 			}
 		}
 	}
+	change(tally)
 	checkRoundTrip(t, tally)
 	var out bytes.Buffer
 	if err := (Report{Tally: tally, Secret: []byte(s.secret)}).Write(&out); err != nil {
@@ -103,5 +108,44 @@ func TestNoisyCountsAreNestedAndNearTheTruth(t *testing.T) {
 				t.Fatalf("%d patients in every population are reported as %v", n, got)
 			}
 		}
+	}
+}
+
+// After a change to one patient, the counts of many practices must move both ways, whatever that change was.
+func TestAChangedCountDoesNotLocateTheChange(t *testing.T) {
+	s := survey{"Patient", "key", 22, 12}
+	before := s.run(t)
+	for name, change := range map[string]func(*Tally){
+		"a record changes": func(t *Tally) { t.rows["A0"][0].records++ },
+		"a patient joins":  func(t *Tally) { t.Add("A0", 0, Initial, Fingerprint{Member: 1}) },
+	} {
+		after := s.runWith(t, change)
+		for _, population := range []int{Initial, Numerator} {
+			moves := map[int64]int{}
+			for practice, counts := range after {
+				moves[counts[population]-before[practice][population]]++
+			}
+			if moves[-5] < surveyedPractices/20 || moves[5] < surveyedPractices/20 {
+				t.Errorf("%s: population %d moves by %v", name, population, moves)
+			}
+		}
+	}
+}
+
+// Practices with the same true count must keep different averages, however often records change.
+func TestRepeatsDoNotAverageTheNoiseAway(t *testing.T) {
+	seeds := newNoise([]byte("key"), Period{}, stratified)
+	const repeats, truth = 300, 50
+	errors := map[int]int{}
+	for practice := range uint64(60) {
+		c := cell{counts: counts{2 * truth, 2 * truth, truth}, members: practice}
+		sum := 0.0
+		for records := range uint32(repeats) {
+			sum += float64(seeds.apply(c, cell{records: records})[Numerator])
+		}
+		errors[int(math.Round(sum/repeats))-truth]++
+	}
+	if errors[-1] < 10 || errors[1] < 10 {
+		t.Errorf("the averages differ from the truth by %v", errors)
 	}
 }

@@ -53,6 +53,7 @@ func (t *Tally) writeGroup(w io.Writer, index int, practices []string, noise noi
 			total.counts[population] += n
 		}
 		total.members += row[index].members
+		total.records += row[index].records
 	}
 	g, b := t.groups[index], []byte("{")
 	if g.ID != "" {
@@ -61,14 +62,14 @@ func (t *Tally) writeGroup(w io.Writer, index int, practices []string, noise noi
 	if g.Code != "" {
 		b = fmt.Appendf(b, `"code":%s,`, g.Code)
 	}
-	b = noise.apply(total).appendRounded(b)
+	b = noise.apply(total, total).appendRounded(b)
 	if g.Stratifier != "" {
 		b = fmt.Appendf(b, `,"stratifier":[{"code":[%s]`, g.Stratifier)
 		before, after := `,"stratum":[`, "}]" // FHIR allows no empty list
 		for _, practice := range practices {
 			// Noise also decides whether a stratum of one or two patients is listed, or the list would be an exact count.
 			exact := t.rows[practice][index]
-			if c := noise.apply(exact); exact.counts[Initial] > 0 && c[Initial] > 0 {
+			if c := noise.apply(exact, total); exact.counts[Initial] > 0 && c[Initial] > 0 {
 				b = c.appendRounded(fmt.Appendf(b, `%s{"value":{"text":%s},`, before, quote(practice)))
 				if _, err := w.Write(append(b, '}')); err != nil {
 					return err

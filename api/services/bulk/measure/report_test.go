@@ -50,8 +50,8 @@ func TestSmallNumbersAreProtected(t *testing.T) {
 func TestTotalsAndStrata(t *testing.T) {
 	tally := NewTally([]Group{stratified, {}, stratified})
 	for _, practice := range []string{"C1", "", "A1"} {
-		tally.Add(practice, 0, Initial, 0)
-		tally.Add(practice+"0", 1, Initial, 0)
+		tally.Add(practice, 0, Initial, Fingerprint{})
+		tally.Add(practice+"0", 1, Initial, Fingerprint{})
 	}
 	groups := reportOf(t, tally)
 	for path, want := range map[string]string{
@@ -86,12 +86,14 @@ func (w *largestWrite) Write(b []byte) (int, error) {
 func TestFullTally(t *testing.T) {
 	tally, rng := NewTally([]Group{stratified, {}}), rand.New(rand.NewPCG(1, 2))
 	for i := range maxPractices {
-		tally.row(fmt.Sprint("A", i))[0] = cell{counts{rng.Uint32N(4500), rng.Uint32N(100), rng.Uint32N(10)}, rng.Uint64()}
+		sizes := counts{rng.Uint32N(4500), rng.Uint32N(100), rng.Uint32N(10)}
+		tally.row(fmt.Sprint("A", i))[0] = cell{sizes, rng.Uint32(), rng.Uint64()}
 	}
-	if !tally.Add("", 0, Initial, 0) || !tally.Add("A1", 0, Initial, 0) || !tally.Add("B1", 1, Initial, 0) {
+	var none Fingerprint
+	if !tally.Add("", 0, Initial, none) || !tally.Add("A1", 0, Initial, none) || !tally.Add("B1", 1, Initial, none) {
 		t.Error("a full tally rejects a patient who adds no practice")
 	}
-	if tally.Add("B1", 0, Initial, 0) {
+	if tally.Add("B1", 0, Initial, Fingerprint{}) {
 		t.Error("a full tally accepts another practice")
 	}
 	checkRoundTrip(t, tally)

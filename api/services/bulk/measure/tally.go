@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// maxPractices bounds a tally at about 5 MB of memory.
+	// maxPractices bounds a tally at about 6 MB of memory.
 	maxPractices = 20_000
 	// noPractice is the stratum of patients without a practice. ODS codes are in upper case.
 	noPractice = "none"
@@ -26,8 +26,17 @@ type counts [populations]uint32
 // cell is what a tally knows about one group in one practice.
 type cell struct {
 	counts
-	// members is the sum of the keyed hashes of the initial population's patients, from which the noise derives.
+	// records and members are the sums of the initial population's fingerprints, from which the noise derives.
+	records uint32
 	members uint64
+}
+
+// Fingerprint is what a patient contributes to the noise. It is zero if the report will have none.
+type Fingerprint struct {
+	// Member is a keyed hash of the patient's identity.
+	Member uint64
+	// Records is a hash of the patient's resources that the audit reads, whether or not they meet any criteria.
+	Records uint32
 }
 
 // Tally holds the true counts of a Measure's groups by practice. It is not safe for concurrent use.
@@ -40,10 +49,9 @@ type Tally struct {
 // NewTally returns an empty tally.
 func NewTally(groups []Group) *Tally { return &Tally{groups, map[string][]cell{}} }
 
-// Add counts a patient in a population of a group. The practice is an ODS code, or empty. member is a keyed hash of the
-// patient, or 0 if the report will have no noise. Add reports false, and counts nothing, if the practice would be the
-// 20,001st.
-func (t *Tally) Add(practice string, group, population int, member uint64) bool {
+// Add counts a patient in a population of a group. The practice is an ODS code, or empty. Add reports false, and counts
+// nothing, if the practice would be the 20,001st.
+func (t *Tally) Add(practice string, group, population int, patient Fingerprint) bool {
 	if practice == "" || t.groups[group].Stratifier == "" {
 		practice = noPractice
 	}
@@ -53,7 +61,8 @@ func (t *Tally) Add(practice string, group, population int, member uint64) bool 
 	}
 	row[group].counts[population]++
 	if population == Initial {
-		row[group].members += member
+		row[group].members += patient.Member
+		row[group].records += patient.Records
 	}
 	return true
 }
@@ -78,7 +87,7 @@ func (t *Tally) row(practice string) []cell {
 func (t *Tally) practices() []string { return slices.Sorted(maps.Keys(t.rows)) }
 
 // Lines returns the stored form: a line for each practice, with its code and its counts separated by spaces. If the
-// report will have noise, a slash and the members of each group follow. A line has no newline, and is valid until the
+// report will have noise, a slash and the two sums of each group follow. A line has no newline, and is valid until the
 // next.
 func (t *Tally) Lines() iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
@@ -95,6 +104,7 @@ func (t *Tally) Lines() iter.Seq[[]byte] {
 				line = append(line, " /"...)
 				for _, c := range row {
 					line = strconv.AppendUint(append(line, ' '), c.members, 10)
+					line = strconv.AppendUint(append(line, ' '), uint64(c.records), 10)
 				}
 			}
 			if !yield(line) {
@@ -130,7 +140,7 @@ func (t *Tally) readLine(line string) bool {
 	if len(fields) != 1+populations*len(t.groups) {
 		return false
 	}
-	if noisy && len(sums) != len(t.groups) {
+	if noisy && len(sums) != 2*len(t.groups) {
 		return false
 	}
 	row := t.row(fields[0])
@@ -144,12 +154,16 @@ func (t *Tally) readLine(line string) bool {
 		}
 		row[i/populations].counts[i%populations] = uint32(n)
 	}
-	for i, field := range sums {
-		members, err := strconv.ParseUint(field, 10, 64)
+	for i := range len(sums) / 2 {
+		members, err := strconv.ParseUint(sums[2*i], 10, 64)
 		if err != nil {
 			return false
 		}
-		row[i].members = members
+		records, err := strconv.ParseUint(sums[2*i+1], 10, 32)
+		if err != nil {
+			return false
+		}
+		row[i].members, row[i].records = members, uint32(records)
 	}
 	return true
 }
