@@ -33,6 +33,7 @@ func TestRemovedCredentialsEndTheirTokens(t *testing.T) {
 		return request{"POST", "issuers", access.Issuer{Issuer: name, Provider: access.NHSLogin, Keys: keys}}
 	}
 	removeIssuer := func(name string) request { return request{"DELETE", "issuers?issuer=" + url.QueryEscape(name), nil} }
+	changeKind := request{"PATCH", "issuers", map[string]any{"issuer": provider, "provider": access.CIS2}}
 	all, users := []string{"own", "patient", "proxy"}, []string{"patient", "proxy"}
 	for name, test := range map[string]struct {
 		change request
@@ -45,6 +46,7 @@ func TestRemovedCredentialsEndTheirTokens(t *testing.T) {
 		"another of its keys":       {changeKeys([]string{"spare"}), nil, nil},
 		"the provider":              {removeIssuer(provider), users, users},
 		"the provider's key":        {putIssuer(provider, jwk("application", "k1")), users, users},
+		"the provider's kind":       {changeKind, users, users},
 		"a further key of its":      {putIssuer(provider, jwk(provider+" k1", "k1"), jwk("application", "k2")), nil, nil},
 		"the provider of the proxy": {removeIssuer(proxyProvider), []string{"proxy"}, []string{"proxy"}},
 	} {

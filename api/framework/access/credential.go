@@ -38,11 +38,22 @@ func (a Client) WithKey(kid string) Client {
 
 // Credentials returns the credentials that verify the provider's ID tokens. i must be as it is registered, without
 // the keys that have been fetched for it.
-func (i Issuer) Credentials() Credentials { return credentialsOf(i.Source(), i.Keys) }
+func (i Issuer) Credentials() Credentials {
+	all := credentialsOf(i.Source(), i.Keys)
+	for n, c := range all {
+		all[n] = i.withKind(c)
+	}
+	return all
+}
 
 // Login returns the login of an ID token that the key with that kid has signed. i must be as it is registered.
 func (i Issuer) Login(kid string) Login {
-	return Login{Issuer: i.Issuer, Credential: credentialOf(i.Source(), i.Keys, kid)}
+	return Login{Issuer: i.Issuer, Credential: i.withKind(credentialOf(i.Source(), i.Keys, kid))}
+}
+
+// withKind binds a credential to the kind of provider, which decides whether its keys vouch for staff or for patients.
+func (i Issuer) withKind(c Credential) Credential {
+	return hashCredential(string(i.Provider) + "\x00" + string(c))
 }
 
 // credentialsOf returns the credentials of a registration, which has either the URL of its keys or the keys.
