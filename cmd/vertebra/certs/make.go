@@ -17,7 +17,6 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"vertebra/api/framework/pemfile"
@@ -56,9 +55,9 @@ func Make(dir string, o Options) error {
 	return createFiles(dir, files)
 }
 
-// Extend uses the CAs of a directory that [Make] has filled to issue certificates for the nodes that have none, and
-// returns those nodes. It adds the prescribers' files if o asks for them and dir has none. It changes no existing file,
-// and ignores o.Operators. If there is nothing to add, it returns os.ErrExist.
+// Extend adds to a directory that [Make] has filled, and returns the names of the new certificates. It issues one for
+// each node that has none, and for the operator and the prescriber if o asks for them and they have none. It generates
+// their CAs if necessary, and changes no existing file. If there is nothing to add, it returns os.ErrExist.
 func Extend(dir string, o Options) (added []string, err error) {
 	nodes, err := loadAuthority(dir, "nodes-ca", o.Random)
 	if err != nil {
@@ -79,17 +78,83 @@ func Extend(dir string, o Options) (added []string, err error) {
 		}
 		added, files = append(added, node), append(files, issued...)
 	}
-	if o.Prescribers && !exists(filepath.Join(dir, PrescribersCA)) {
-		issued, err := o.prescriberFiles()
+	for _, r := range o.optionalCAs() {
+		issued, err := o.missingFiles(dir, r)
 		if err != nil {
 			return nil, err
 		}
-		files = append(files, issued...)
+		if len(issued) > 0 {
+			added, files = append(added, r.holder), append(files, issued...)
+		}
 	}
 	if len(files) == 0 {
-		return nil, fmt.Errorf("%s: %w", filepath.Join(dir, o.Nodes[0]+".pem"), os.ErrExist)
+		return nil, nothingToAddError{dir}
 	}
 	return added, createFiles(dir, files)
+}
+
+// nothingToAddError means that a directory already has everything that [Extend] can add.
+type nothingToAddError struct{ dir string }
+
+// Error implements error.
+func (e nothingToAddError) Error() string {
+	return "nothing to add to " + e.dir + ": each certificate already exists, or its CA's key is missing; " +
+		"to replace one, revoke it and delete its .pem and .key files first"
+}
+
+// Unwrap returns os.ErrExist.
+func (nothingToAddError) Unwrap() error { return os.ErrExist }
+
+// optionalCA describes a CA that a flag adds, and the one certificate that it issues.
+type optionalCA struct {
+	// authority and holder name their files, without the extension.
+	authority, holder string
+	// generate returns a new CA with its files, and issue the holder's certificate.
+	generate func() (credential, []file, error)
+	issue    func(ca credential) (credential, error)
+}
+
+// optionalCAs returns the optional CAs that o asks for.
+func (o Options) optionalCAs() (all []optionalCA) {
+	if o.Operators {
+		all = append(all, optionalCA{"operators-ca", Operator, o.operatorsCA, o.issueOperator})
+	}
+	if o.Prescribers {
+		all = append(all, optionalCA{"prescribers-ca", Prescriber, o.prescribersCA, o.issueCard})
+	}
+	return all
+}
+
+// files generates a new CA and its holder's certificate.
+func (r optionalCA) files() ([]file, error) {
+	ca, files, err := r.generate()
+	if err != nil {
+		return nil, err
+	}
+	holder, err := r.issue(ca)
+	if err != nil {
+		return nil, err
+	}
+	return append(files, holder.files()...), nil
+}
+
+// missingFiles generates the files of an optional CA that dir lacks. An existing CA stays, as nodes trust it.
+func (o Options) missingFiles(dir string, r optionalCA) ([]file, error) {
+	if !exists(filepath.Join(dir, r.authority+".pem")) {
+		return r.files()
+	}
+	if exists(filepath.Join(dir, r.holder+".pem")) || !exists(filepath.Join(dir, r.authority+".key")) {
+		return nil, nil
+	}
+	ca, err := loadAuthority(dir, r.authority, o.Random)
+	if err != nil {
+		return nil, err
+	}
+	holder, err := r.issue(ca)
+	if err != nil {
+		return nil, err
+	}
+	return holder.files(), nil
 }
 
 // CanExtend reports whether dir holds the private key of a node CA, as it does after [Make].
@@ -159,19 +224,8 @@ func (o Options) files() (files []file, err error) {
 		return nil, err
 	}
 	files = append(files, gateway.files()...)
-	if o.Operators {
-		operators, err := o.authority("operators-ca", "Vertebra operators")
-		if err != nil {
-			return nil, err
-		}
-		operator, err := operators.issue(Operator, o.template(Operator, x509.ExtKeyUsageClientAuth))
-		if err != nil {
-			return nil, err
-		}
-		files = append(files, append(operators.files(), operator.files()...)...)
-	}
-	if o.Prescribers {
-		issued, err := o.prescriberFiles()
+	for _, r := range o.optionalCAs() {
+		issued, err := r.files()
 		if err != nil {
 			return nil, err
 		}
@@ -208,31 +262,44 @@ func (o Options) nodeFiles(node string, nodes, clients credential) ([]file, erro
 	return append(peer.files(), server.files()...), nil
 }
 
-// cardKeyBits is the size of a card's key, which must be for RSA.
-const cardKeyBits = 2048
+// operatorsCA generates a CA for operators.
+func (o Options) operatorsCA() (credential, []file, error) {
+	ca, err := o.authority("operators-ca", "Vertebra operators")
+	if err != nil {
+		return ca, nil, err
+	}
+	return ca, ca.files(), nil
+}
 
-// prescriberFiles generates a CA for prescribers, its empty CRL and one card.
-func (o Options) prescriberFiles() ([]file, error) {
+func (o Options) issueOperator(ca credential) (credential, error) {
+	return ca.issue(Operator, o.template(Operator, x509.ExtKeyUsageClientAuth))
+}
+
+// prescribersCA generates a CA for prescribers, and its empty CRL.
+func (o Options) prescribersCA() (credential, []file, error) {
 	ca, err := o.authority("prescribers-ca", trust.TrialCA)
 	if err != nil {
-		return nil, err
-	}
-	key, err := rsa.GenerateKey(o.Random, cardKeyBits)
-	if err != nil {
-		return nil, err
-	}
-	card, err := certify(o.Random, Prescriber, key, o.template(Prescriber), &ca)
-	if err != nil {
-		return nil, err
+		return ca, nil, err
 	}
 	list, err := x509.CreateRevocationList(o.Random, &x509.RevocationList{
 		Number: big.NewInt(1), ThisUpdate: ca.certificate.NotBefore, NextUpdate: ca.certificate.NotAfter,
 	}, ca.certificate, ca.key)
 	if err != nil {
-		return nil, err
+		return ca, nil, err
 	}
 	crl := file{PrescribersCRL, pem.EncodeToMemory(&pem.Block{Type: "X509 CRL", Bytes: list})}
-	return slices.Concat(ca.files(), card.files(), []file{crl}), nil
+	return ca, append(ca.files(), crl), nil
+}
+
+// cardKeyBits is the size of a card's key, which must be for RSA.
+const cardKeyBits = 2048
+
+func (o Options) issueCard(ca credential) (credential, error) {
+	key, err := rsa.GenerateKey(o.Random, cardKeyBits)
+	if err != nil {
+		return credential{}, err
+	}
+	return certify(o.Random, Prescriber, key, o.template(Prescriber), &ca)
 }
 
 func (o Options) template(name string, usage ...x509.ExtKeyUsage) *x509.Certificate {

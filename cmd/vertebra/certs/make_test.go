@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 )
@@ -53,5 +54,37 @@ func TestExtendIssuesFromTheExistingCAs(t *testing.T) {
 	store, err := readStore(filepath.Join(dir, PrescribersCA), filepath.Join(dir, PrescribersCRL))
 	if err != nil || !store.HasTrialCA() {
 		t.Errorf("the prescribers' CA is not known as a trial's: %v", err)
+	}
+}
+
+func TestExtendAddsAndReplacesOperatorsAndCards(t *testing.T) {
+	for holder, authority := range map[string]string{Operator: "operators", Prescriber: "prescribers"} {
+		dir := t.TempDir()
+		o := Options{Nodes: []string{"n1"}, Validity: time.Hour, Now: time.Now(), Random: rand.Reader}
+		if err := Make(dir, o); err != nil {
+			t.Fatal(err)
+		}
+		o.Operators, o.Prescribers = holder == Operator, holder == Prescriber
+		// The second revocation succeeds only if the CA of the first CRL has issued the replacement.
+		for range 2 {
+			if added, err := Extend(dir, o); err != nil || !slices.Equal(added, []string{holder}) {
+				t.Fatalf("%s: added %v, %v", holder, added, err)
+			}
+			if _, err := Extend(dir, o); !errors.Is(err, os.ErrExist) {
+				t.Errorf("%s: with nothing to add: %v", holder, err)
+			}
+			err := Revoke(dir, "clients", []string{holder}, o.Now, rand.Reader)
+			if err == nil || !strings.Contains(err.Error(), "issued by another CA") {
+				t.Errorf("%s: revoked as a client: %v", holder, err)
+			}
+			if err := Revoke(dir, authority, []string{holder}, o.Now, rand.Reader); err != nil {
+				t.Fatal(err)
+			}
+			for _, extension := range []string{".pem", ".key"} {
+				if err := os.Remove(filepath.Join(dir, holder+extension)); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
 	}
 }

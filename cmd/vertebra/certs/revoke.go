@@ -43,11 +43,12 @@ func Revoke(dir, authority string, names []string, now time.Time, random io.Read
 			return fmt.Errorf("%w: %s holds no certificate", ErrInvalid, file)
 		}
 		c, err := x509.ParseCertificate(blocks[0].Bytes)
-		if err == nil {
-			err = c.CheckSignatureFrom(by.Leaf)
-		}
 		if err != nil {
 			return fmt.Errorf("%w: %s: %w", ErrInvalid, file, err)
+		}
+		if err := c.CheckSignatureFrom(by.Leaf); err != nil {
+			return fmt.Errorf("%w: %s was issued by another CA (%q), not by %s-ca.pem: %w",
+				ErrInvalid, file, c.Issuer.CommonName, authority, err)
 		}
 		entries = append(entries, x509.RevocationListEntry{SerialNumber: c.SerialNumber, RevocationTime: now})
 	}
@@ -75,11 +76,12 @@ func revokedBefore(path string, by *x509.Certificate) (list *x509.RevocationList
 		return nil, nil, fmt.Errorf("%w: %s holds no CRL", ErrInvalid, path)
 	}
 	list, err = x509.ParseRevocationList(blocks[0].Bytes)
-	if err == nil {
-		err = list.CheckSignatureFrom(by)
-	}
 	if err != nil {
 		return nil, nil, fmt.Errorf("%w: %s: %w", ErrInvalid, path, err)
+	}
+	if err := list.CheckSignatureFrom(by); err != nil {
+		return nil, nil, fmt.Errorf("%w: the first CRL in %s was issued by another CA (%q): %w",
+			ErrInvalid, path, list.Issuer.CommonName, err)
 	}
 	return list, pemfile.Encode(blocks[1:]...), nil
 }

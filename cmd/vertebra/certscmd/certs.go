@@ -1,7 +1,6 @@
 package certscmd
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -60,7 +59,7 @@ func certsDevCommand(p *cli.Program) *cobra.Command {
 		if err != nil {
 			return fmt.Errorf("certificates: %w", err)
 		}
-		holders := cmp.Or(strings.Join(o.Nodes, ", "), "a prescriber")
+		holders := strings.Join(o.Nodes, ", ")
 		fmt.Fprintf(p.Stdout, "vertebra: certificates of %s in %s, valid for %d days\n", holders, dir, days)
 		return nil
 	})
@@ -78,7 +77,9 @@ that those prescriptions are genuine, so never give these files to a cluster wit
 and operator.key for the admin commands.
 
 To add nodes, run the command again with the same --out and --host. It issues certificates for
-the nodes that have none, and changes no existing file. --prescribers can be added in the same way.
+the nodes that have none, and changes no existing file. --operators and --prescribers can be added
+in the same way. To replace the operator's certificate or the card, revoke it, delete its two files
+and repeat its flag: the same CA issues a new one.
 
 Do not copy the CAs' private keys to nodes. In production, use your own CA.`
 	flags := cmd.Flags()
