@@ -30,7 +30,8 @@ func TestRestoreKeepsLaterProtections(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.must("load", filepath.Join(dir, "person"), "--grpc", node.grpc)
-		if status, out := w.run(password+"\nTestKey\n", "mailbox", "add", "BOX1", "--ods", "A83008"); status != 0 {
+		add := strings.Fields("mailbox add BOX1 --ods A83008 --secrets -")
+		if status, out := w.run(password+"\nTestKey\n", add...); status != 0 {
 			t.Fatal(out)
 		}
 		for _, command := range commands {

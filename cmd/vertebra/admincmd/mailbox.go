@@ -2,6 +2,7 @@ package admincmd
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -10,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/tidwall/gjson"
 	"golang.org/x/term"
 
 	"vertebra/api/services/mailboxes"
@@ -37,9 +39,13 @@ A new mailbox needs --ods and its secrets.
 
 ` + keepsOthersHelp + `
 
-The password and the shared key are read from the first two lines of --secrets or of standard input,
-to keep them out of process lists, shell history and logs. Surrounding white space is ignored. If
-standard input is empty or a terminal, the mailbox keeps its secrets; use --secrets - to type them.`
+The password and the shared key are read from the first two lines of --secrets, to keep them out of
+process lists, shell history and logs. Surrounding white space is ignored. --secrets - reads
+standard input.
+
+Only --secrets replaces the secrets of an existing mailbox. Without it, a command that has --ods
+reads the secrets of a new mailbox from standard input, unless that is a terminal, and fails if the
+mailbox exists with other secrets. A command with neither flag does not read standard input.`
 
 func mailboxAddCommand(o *adminapi.Operator) *cobra.Command {
 	var set settings
@@ -47,14 +53,27 @@ func mailboxAddCommand(o *adminapi.Operator) *cobra.Command {
 	run := func(ctx context.Context, args []string) error {
 		fields := set.given()
 		fields["mailbox_id"] = args[0]
-		password, sharedKey, err := mailboxSecrets(o.Program, secrets)
-		if err != nil {
-			return cli.UsageError(fmt.Errorf("mailbox add: %w", err))
+		// Only a command that names the owner can create a mailbox. Any other leaves standard input to its caller,
+		// which may be a shell loop that reads IDs from it.
+		if _, mayCreate := fields["ods_code"]; mayCreate || secrets != "" {
+			password, sharedKey, err := mailboxSecrets(o.Program, secrets)
+			if err != nil {
+				return cli.UsageError(fmt.Errorf("mailbox add: %w", err))
+			}
+			if password != "" {
+				fields["password"], fields["shared_key"], fields["keep_secrets"] = password, sharedKey, secrets == ""
+			}
 		}
-		if password != "" {
-			fields["password"], fields["shared_key"] = password, sharedKey
+		var result json.RawMessage
+		if err := registerInto(ctx, o, "mailboxes", fields, &result); err != nil {
+			return err
 		}
-		return register(ctx, o, "mailboxes", fields)
+		if gjson.GetBytes(result, "secrets_replaced").Bool() {
+			fmt.Fprintf(o.Stderr, "vertebra: replaced the password and the shared key of %s\n", args[0])
+		} else if fields["password"] == nil && hasPipedInput(o.Program) {
+			fmt.Fprintf(o.Stderr, "vertebra: %s keeps its secrets; only --secrets replaces them\n", args[0])
+		}
+		return nil
 	}
 	const short = "Register or update a mailbox; reads its password and shared key from a file or standard input"
 	cmd := cli.Command("add ID", short, cobra.ExactArgs(1), run)
@@ -71,8 +90,21 @@ func mailboxAddCommand(o *adminapi.Operator) *cobra.Command {
 	set.toggle("strict", "strict", "send and receive only the workflows listed")
 	set.toggle("service", "service", "the mailbox is read by a built-in service")
 	cmd.Flags().StringVar(&secrets, "secrets", "",
-		"file with the password and the shared key on separate lines (default standard input)")
+		"file with the password and the shared key on separate lines, or - for standard input")
 	return cmd
+}
+
+// hasPipedInput reports whether standard input is a pipe or a file, in which an operator may have supplied secrets.
+func hasPipedInput(p *cli.Program) bool {
+	in, ok := p.Stdin.(*os.File)
+	if !ok {
+		return false
+	}
+	info, err := in.Stat()
+	if err != nil {
+		return false
+	}
+	return info.Mode()&os.ModeCharDevice == 0
 }
 
 // mailboxSecrets reads the password and the shared key from a file, or from standard input if that is "-" or "". In the

@@ -70,7 +70,12 @@ var errNodeTooOld = errors.New("nothing was changed, because the node runs an ea
 
 // register sends some fields of a registration to a node, and prints the whole registration that results.
 func register(ctx context.Context, o *adminapi.Operator, path string, fields map[string]any) error {
-	err := show(ctx, o, http.MethodPatch, path, fields, new(json.RawMessage))
+	return registerInto(ctx, o, path, fields, new(json.RawMessage))
+}
+
+// registerInto is like register, and also stores the result in into.
+func registerInto(ctx context.Context, o *adminapi.Operator, path string, fields map[string]any, into any) error {
+	err := show(ctx, o, http.MethodPatch, path, fields, into)
 	if failed, ok := errors.AsType[*adminapi.CallError](err); ok && failed.Status == http.StatusMethodNotAllowed {
 		return errNodeTooOld
 	}

@@ -27,26 +27,49 @@ func (s *Server) adminCalls() []service.AdminCall {
 		service.AdminCall{Pattern: "DELETE /admin/v1/mailboxes", Handle: s.remove})
 }
 
+// registration is the body of a request that registers a mailbox, and of its response.
+type registration struct {
+	mailboxes.Mailbox
+	// If set in a request, KeepSecrets rejects it if it would replace the secrets of an existing mailbox.
+	KeepSecrets bool `json:"keep_secrets,omitempty"`
+	// SecretsReplaced is set in the response if the mailbox had another password or shared key before.
+	SecretsReplaced bool `json:"secrets_replaced,omitempty"`
+}
+
 // register stores a mailbox, and returns its registration without the secrets.
-func (s *Server) register(ctx context.Context, change service.Registration[mailboxes.Mailbox]) (any, error) {
+func (s *Server) register(ctx context.Context, change service.Registration[registration]) (any, error) {
 	id := change.Sent.ID
-	var m mailboxes.Mailbox
+	service.AdminAudit(ctx).SetTarget(id)
+	var result registration
 	err := s.env.Store.Update(ctx, mailboxes.RegistrySubject(id), func(tx *txn.Tx) error {
-		stored, _, err := mailboxes.Find(tx, id)
+		stored, found, err := mailboxes.Find(tx, id)
 		if err != nil {
 			return err
 		}
-		if m, err = change.Apply(stored); err != nil {
+		if result, err = change.Apply(registration{Mailbox: stored}); err != nil {
 			return err
 		}
-		return mailboxes.Register(tx, m)
+		sameSecrets := result.Password == stored.Password && result.SharedKey == stored.SharedKey
+		result.SecretsReplaced = found && !sameSecrets
+		if result.SecretsReplaced && result.KeepSecrets {
+			return &service.BadOperationError{Reason: "nothing was changed, because the mailbox exists with other " +
+				"secrets: pass --secrets - to replace them from standard input, or omit --ods to keep them"}
+		}
+		return mailboxes.Register(tx, result.Mailbox)
 	})
-	m.Password, m.SharedKey, m.Renamed = "", "", false
-	return m, service.AsBadOperation(err, mailboxes.ErrBadMailbox)
+	if err != nil {
+		return nil, service.AsBadOperation(err, mailboxes.ErrBadMailbox)
+	}
+	if result.SecretsReplaced {
+		service.AdminAudit(ctx).SetTarget(id, "with new secrets")
+	}
+	result.Password, result.SharedKey, result.Renamed, result.KeepSecrets = "", "", false, false
+	return result, nil
 }
 
 func (s *Server) remove(ctx context.Context, query url.Values, _ io.Reader) (any, error) {
 	id := query.Get("id")
+	service.AdminAudit(ctx).SetTarget(id)
 	err := s.env.Store.Update(ctx, mailboxes.RegistrySubject(id), func(tx *txn.Tx) error { return mailboxes.Remove(tx, id) })
 	if errors.Is(err, mailboxes.ErrNoMailbox) {
 		return nil, &service.NoSuchObjectError{Reason: "there is no such mailbox"}
