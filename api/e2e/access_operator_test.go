@@ -36,7 +36,7 @@ func TestOperateAccess(t *testing.T) {
 		t.Error("an application without keys:", status)
 	}
 	call("POST", "applications", `{"apiKey":"app-9","addKeys":[`+jwk("k")+`]}`, 200)
-	token := r.token(t, "app-9")
+	r.token(t, "app-9")
 	old := r.key
 	r.key = rsaKey(t, "second application key")
 	if got := call("POST", "applications", `{"apiKey":"app-9","addKeys":[`+jwk("k2")+`],"removeKeys":["k"]}`, 200); gjson.Get(got, "keys.#").Int() != 1 || gjson.Get(got, "name").String() != "nine" {
@@ -56,6 +56,8 @@ func TestOperateAccess(t *testing.T) {
 		call("POST", "applications", body, 400)
 	}
 	// Permitted callers can use a domain once it has been created.
+	r.key, r.kid = rsaKey(t, "second application key"), "k2"
+	token := r.token(t, "app-9")
 	ask := func() int {
 		status, _, _ := doURL(t, "POST", r.base+"/de-id/v1/pseudonymise", `{"domain":"dars-0007","type":"nhs-number","values":[]}`, "Content-Type", "application/json", "Authorization", "Bearer "+token)
 		return status
@@ -79,12 +81,23 @@ func TestOperatorGrantsAreAudited(t *testing.T) {
 	t.Parallel()
 	written := &fakeAuditLog{}
 	r := newAuditedRig(t, edge.Limits{}, nil, written)
+	const mailbox = `{"mailbox_id":"BOX1","ods_code":"X26","shared_key":"key",`
 	for _, c := range []struct{ method, path, body, want string }{
 		{"POST", "applications", `{"apiKey":"app-9","scopes":["vertebra:audit","urn:a"],"privileged":true}`, "/applications app-9 may vertebra:audit urn:a privileged true by"},
 		{"POST", "applications", `{"apiKey":"app-9","scopes":[]}`, "/applications app-9 may nothing by"},
 		{"POST", "permissions", `{"appId":"app-9","odsCode":"X26","pointerTypes":["http://snomed.info/sct|736253002"]}`, "/permissions app-9 for X26 http://snomed.info/sct|736253002 by"},
 		{"POST", "organisations", `{"ods":"X26"}`, "/organisations X26 by"},
 		{"DELETE", "organisations?ods=X26", "", "/organisations X26 by"},
+		{"PATCH", "mailboxes", mailbox + `"password":"one"}`, "/mailboxes BOX1 by"},
+		{"PATCH", "mailboxes", mailbox + `"password":"two"}`, "/mailboxes BOX1 with new secrets by"},
+		{"DELETE", "mailboxes?id=BOX1", "", "/mailboxes BOX1 by"},
+		{"POST", "domains", `{"domain":"study"}`, "/domains study by"},
+		{"POST", "domains", `{"domain":"study","rotate":true}`, "/domains study rotate by"},
+		{"POST", "domains", `{"domain":"study","directCare":true}`, "/domains study direct care true by"},
+		{"PATCH", "events/area", `{"postcode":"LS16AE","ccg":"15F"}`, "/area LS16AE by"},
+		{"PATCH", "events/area", `{"practice":"A83008","ccg":"15F"}`, "/area A83008 by"},
+		{"POST", "events/system", `{"asid":"200000000001","ods":"X26"}`, "/system 200000000001 for X26 by"},
+		{"POST", "events/system", `{"council":"E08000035","mailbox":"BOX1"}`, "/system E08000035 to BOX1 by"},
 	} {
 		w := sendAdmin(r.edge, c.method, "/admin/v1/"+c.path, c.body)
 		if got := written.take(); w.Code != 200 || len(got) != 1 || !strings.Contains(got[0], c.want) {

@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"crypto/rsa"
 	"fmt"
+	"io"
 	"maps"
 	"net/http"
 	"net/http/httptest"
@@ -243,21 +244,35 @@ func checkMailboxSecrets(r commandRunner, node *process) {
 		return resp.StatusCode == http.StatusOK
 	}
 	r.run("mailbox add BOX2 --ods A83008 --receives RESULTS", "first-secret\nshared-secret\n")
-	before := r.run("mailbox add BOX2 --strict", "")
+	r.run("mailbox add BOX2 --ods A83008", "first-secret\nshared-secret\n") // a script may run again
+	// In a shell loop, standard input has the IDs of the next mailboxes.
+	loop := newTestProgram("VERTEBRA_OPERATOR_ADMIN=" + r.admin)
+	ids := strings.NewReader("BOX3\nBOX4\n")
+	loop.Stdin = ids
+	if status := loop.Run(r.t.Context(), strings.Fields("mailbox add BOX2 --strict")); status != 0 || ids.Len() == 0 {
+		r.t.Errorf("status %d, with %d bytes of standard input left", status, ids.Len())
+	}
 	if !opens("first-secret") {
 		r.t.Error("a command without secrets has changed them")
 	}
-	after := r.run("mailbox add BOX2", "second-secret\nshared-secret\n")
-	if after != before || strings.Contains(after, "secret") {
+	replace := newTestProgram("VERTEBRA_OPERATOR_ADMIN=" + r.admin)
+	replace.Stdin = strings.NewReader("second-secret\nshared-secret\n")
+	replace.Run(r.t.Context(), strings.Fields("mailbox add BOX2 --secrets -"))
+	printed := replace.out.String() + replace.err.String()
+	if !strings.Contains(printed, "replaced the password") || strings.Contains(printed, "-secret") {
+		r.t.Errorf("new secrets are reported as %s", printed)
+	}
+	if before, after := loop.out.String(), r.run("mailbox add BOX2", ""); after != before {
 		r.t.Errorf("new secrets have changed\n%s\nto\n%s", before, after)
 	}
 	testenv.Eventually(r.t, "the new password opens the mailbox", func() bool { return opens("second-secret") })
 
 	for _, c := range []struct{ arguments, stdin, want string }{
 		{"BOX3 --ods A83008", "", "a password and a shared key are required"},
-		{"BOX3", "password\nkey\n", "the ODS code of its owner is required"},
+		{"BOX3 --secrets -", "password\nkey\n", "the ODS code of its owner is required"},
 		{"../BOX3 --ods A83008", "password\nkey\n", "1 to 40 letters and digits"},
 		{strings.Repeat("B", 2000) + " --ods A83008", "password\nkey\n", "1 to 40 letters and digits"},
+		{"BOX2 --ods A83008", "BOX3\nBOX4\n", "pass --secrets - to replace them"},
 		{"BOX2 --ods RR8", "", "cannot be transferred"},
 	} {
 		p := newTestProgram("VERTEBRA_OPERATOR_ADMIN=" + r.admin)
@@ -280,5 +295,24 @@ func TestAnOlderNodeGetsNoPartialRegistration(t *testing.T) {
 	status := p.Run(t.Context(), strings.Fields("mailbox add BOX1 --sends LETTERS"))
 	if status != cli.ExitFailed || !strings.Contains(p.err.String(), "earlier release") {
 		t.Errorf("status %d: %s", status, p.err.String())
+	}
+}
+
+func TestClusterCommandsAreAudited(t *testing.T) {
+	t.Parallel()
+	node := startProcess(t, builtBinary(t), "dev", "--patients", "0", "--nodes", "1")
+	r := commandRunner{t, node.admin}
+	r.run("cluster maintenance 1h", "")
+	r.run("cluster reload", "")
+	r.run("cluster check", "")
+	persona := strings.NewReader(`{"persona":"app:auditor"}`)
+	req := resultOf(http.NewRequestWithContext(t.Context(), "POST", node.base()+"/sandbox/v1/token", persona)).must(t)
+	resp := resultOf(plainClient.Do(req)).must(t)
+	defer resp.Body.Close()
+	token := cmdtest.WriteFile(t, gjson.GetBytes(resultOf(io.ReadAll(resp.Body)).must(t), "access_token").Str)
+	for _, path := range []string{"maintenance", "reload", "check"} {
+		testenv.Eventually(t, "the audit log has "+path, func() bool {
+			return strings.Contains(r.run("audit export --token-file "+token, ""), "POST /cluster/v1/"+path)
+		})
 	}
 }

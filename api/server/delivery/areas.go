@@ -1,8 +1,10 @@
 package delivery
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"strconv"
 
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
@@ -21,6 +23,7 @@ func (d *Deliverer) setArea(ctx context.Context, change service.Registration[Req
 	if (r.Postcode == "") == (r.Practice == "") {
 		return nil, badOperation("a postcode or a practice is needed")
 	}
+	service.AdminAudit(ctx).SetTarget(cmp.Or(r.Postcode, r.Practice))
 	var result Request
 	_, err := d.persistControl(ctx, events.AreasSubject, func(tx *txn.Tx) error {
 		stored, err := events.StoredArea(tx, r.Postcode, r.Practice)
@@ -39,6 +42,7 @@ func (d *Deliverer) loadSectors(ctx context.Context, r Request) (Response, error
 	if r.Postcode != "" || r.Practice != "" {
 		return Response{}, badOperation("a request has either sectors, or a postcode or a practice")
 	}
+	service.AdminAudit(ctx).SetTarget(strconv.Itoa(len(r.Sectors)), "sectors")
 	resp, err := d.persistControl(ctx, events.AreasSubject, func(tx *txn.Tx) error {
 		return events.LoadSectors(tx, r.Sectors)
 	})

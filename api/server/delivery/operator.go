@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -215,6 +216,7 @@ func (d *Deliverer) resend(ctx context.Context, r Request) (Response, error) {
 	if err != nil {
 		return Response{}, err
 	}
+	service.AdminAudit(ctx).SetTarget(r.ID)
 	return Response{}, l.Resend(ctx, r.ID)
 }
 
@@ -224,6 +226,7 @@ func (d *Deliverer) replayTo(ctx context.Context, r Request) (a Response, err er
 	if (r.Mailbox == "") == (r.Webhook == "") || r.Since.IsZero() {
 		return a, badOperation("a mailbox or a webhook, and a time are needed")
 	}
+	service.AdminAudit(ctx).SetTarget(cmp.Or(r.Mailbox, r.Webhook))
 	to, there := d.Post.Subject(r.Mailbox), false
 	if r.Webhook == "" {
 		var ods string
@@ -269,6 +272,7 @@ func (d *Deliverer) persistControl(ctx context.Context, subject record.Subject, 
 }
 
 func (d *Deliverer) setStage(ctx context.Context, r Request) (Response, error) {
+	service.AdminAudit(ctx).SetTarget(r.Event, string(r.Stage))
 	if err := events.CheckStage(r.Event, r.Stage); err != nil {
 		return Response{}, badOperation(err.Error())
 	}
@@ -279,8 +283,10 @@ func (d *Deliverer) setStage(ctx context.Context, r Request) (Response, error) {
 func (d *Deliverer) setSystem(ctx context.Context, r Request) (Response, error) {
 	switch {
 	case events.IsASID(r.ASID) && r.ODS != "":
+		service.AdminAudit(ctx).SetTarget(r.ASID, "for", r.ODS)
 		return d.persistControl(ctx, events.SystemKey(r.ASID).Subject, func(tx *txn.Tx) error { return events.SetSystem(tx, r.ASID, r.ODS) })
 	case r.Council != "" && r.Mailbox != "":
+		service.AdminAudit(ctx).SetTarget(r.Council, "to", r.Mailbox)
 		return d.persistControl(ctx, events.AuthoritySubject, func(tx *txn.Tx) error { return events.SetAuthority(tx, r.Council, r.Mailbox) })
 	}
 	return Response{}, badOperation("an ASID of 12 digits and an organisation, or a local authority and a mailbox are needed")
@@ -309,6 +315,7 @@ func (d *Deliverer) setWebhook(ctx context.Context, r Request) (a Response, err 
 			return a, err
 		}
 	}
+	service.AdminAudit(ctx).SetTarget(a.ID) // the URL may contain a secret
 	var key []byte
 	key, a.Secret = events.NewSecret()
 	now := d.Cluster.Now()
@@ -337,6 +344,7 @@ func isHookURL(text string) bool {
 
 // endWebhook deletes a webhook. Its next attempt withholds the signals that wait.
 func (d *Deliverer) endWebhook(ctx context.Context, id string) (Response, error) {
+	service.AdminAudit(ctx).SetTarget(id, "ends")
 	a, err := d.persistControl(ctx, events.RegistrySubject, func(tx *txn.Tx) error { return events.DeleteHook(tx, id) })
 	if err != nil {
 		return a, err

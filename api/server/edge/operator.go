@@ -70,13 +70,7 @@ func (o operators) accounted(calls http.Handler) http.Handler {
 		return calls
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		x := &Exchange{carrier: httpCarrier{r.Header, w.Header()}, method: r.Method, path: r.URL.Path, tls: r.TLS}
-		x.remote = r.RemoteAddr
-		x.setCaller(&access.Caller{Mode: "operator", Application: "admin", User: OperatorName(r)})
-		op := operation{"operator", r.Method + " " + r.URL.Path, reads}
-		if r.Method != http.MethodGet {
-			op.effect = writes
-		}
+		x, op := operatorExchange(r, w.Header())
 		resp := &auditingWriter{ResponseWriter: w, refusal: e.errorJSON, account: func(status int) error {
 			x.status = status
 			return e.writeAudit(x, op, nil)
@@ -87,6 +81,27 @@ func (o operators) accounted(calls http.Handler) http.Handler {
 		}
 		calls.ServeHTTP(resp, r.WithContext(e.withAuthor(withExchange(r.Context(), x), x, op)))
 	})
+}
+
+// operatorExchange describes an admin request for its audit entry.
+func operatorExchange(r *http.Request, responseHeader http.Header) (*Exchange, operation) {
+	x := &Exchange{carrier: httpCarrier{r.Header, responseHeader}, method: r.Method, path: r.URL.Path, tls: r.TLS}
+	x.remote = r.RemoteAddr
+	x.setCaller(&access.Caller{Mode: "operator", Application: "admin", User: OperatorName(r)})
+	op := operation{"operator", r.Method + " " + r.URL.Path, reads}
+	if r.Method != http.MethodGet {
+		op.effect = writes
+	}
+	return x, op
+}
+
+// AuditOperator writes the audit entry of an admin request that [Edge.Operator] does not serve. If set, target says
+// what the request has changed.
+func (e *Edge) AuditOperator(r *http.Request, status int, target string) error {
+	x, op := operatorExchange(r, http.Header{})
+	x.status = status
+	adminAuditEntry{x: x}.SetTarget(target)
+	return e.writeAudit(x, op, nil)
 }
 
 // OperatorName returns the common name in an admin client's certificate, or "" without one.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"net/url"
+	"strconv"
 
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
@@ -20,6 +21,14 @@ func (s *server) addKey(ctx context.Context, _ url.Values, body io.Reader) (any,
 	if err := service.DecodeOperation(body, &request); err != nil {
 		return nil, err
 	}
+	target := []string{request.Domain}
+	if request.Rotate {
+		target = append(target, "rotate")
+	}
+	if request.DirectCare != nil {
+		target = append(target, "direct care", strconv.FormatBool(*request.DirectCare))
+	}
+	service.AdminAudit(ctx).SetTarget(target...)
 	err := makeKey(ctx, s.env, request.Domain, request.Rotate)
 	if err == nil && request.DirectCare != nil {
 		err = s.env.Store.Update(ctx, KeysKey(request.Domain).Subject, func(tx *txn.Tx) error {

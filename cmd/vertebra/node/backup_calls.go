@@ -49,12 +49,16 @@ func backupCalls(backups *backup.Service) []service.AdminCall {
 		}),
 		call("POST /admin/v1/backup/cancel", func(ctx context.Context, _ io.Reader) (any, error) {
 			id, err := backups.Cancel(ctx)
+			service.AdminAudit(ctx).SetTarget(id)
 			return backup.Job{ID: id}, err
 		}),
 		call("POST /admin/v1/backup/schedule", func(ctx context.Context, body io.Reader) (_ any, err error) {
 			var schedule *backup.Schedule
 			if err := service.DecodeOperation(body, &schedule); err != nil {
 				return nil, err
+			}
+			if schedule == nil {
+				service.AdminAudit(ctx).SetTarget("off")
 			}
 			if err = backups.SetSchedule(ctx, schedule); err == nil && schedule != nil {
 				service.AdminAudit(ctx).SetTarget(schedule.Archive)

@@ -60,8 +60,32 @@ type ClusterAPI struct {
 	operator atomic.Pointer[ClusterOperator]
 	// Reloader is nil until the node has started.
 	Reloader atomic.Pointer[Reloader]
+	// audit is nil until the node has started.
+	audit atomic.Pointer[auditFunc]
 	// comparing prevents concurrent comparisons, each of which reads all data.
 	comparing atomic.Bool
+}
+
+// auditFunc writes the audit entry of an admin request, as [edge.Edge.AuditOperator] does.
+type auditFunc func(r *http.Request, status int, target string) error
+
+// record writes a call and its result to the node's log and the audit log. A call succeeds even without an audit entry,
+// because it discloses no patient's record, and an operator needs it to repair a node whose audit log is unwritable.
+func (c *ClusterAPI) record(r *http.Request, resp any, failure error) {
+	c.log.Info("operator's call", "path", r.URL.Path, "by", edge.OperatorName(r), "error", failure)
+	audit := c.audit.Load()
+	if audit == nil {
+		return
+	}
+	status, target := http.StatusOK, ""
+	if failure != nil {
+		status = ToCallError(failure).Status
+	} else if done, ok := resp.(adminapi.CallDone); ok {
+		target = done.Done
+	}
+	if err := (*audit)(r, status, target); err != nil {
+		c.log.Error("cannot write an operator's call to the audit log", "path", r.URL.Path, "error", err)
+	}
 }
 
 // Attach starts routing requests to node.
@@ -226,7 +250,7 @@ func (c *ClusterAPI) call(do func(context.Context, ClusterOperator, *http.Reques
 			resp, err = do(ctx, operator, r)
 		}
 		if r.Method != http.MethodGet {
-			c.log.Info("operator's call", "path", r.URL.Path, "by", edge.OperatorName(r), "error", err)
+			c.record(r, resp, err)
 		}
 		if err != nil {
 			writeCallError(w, err)
@@ -253,11 +277,11 @@ func (c *ClusterAPI) check(w http.ResponseWriter, r *http.Request) {
 	if err == nil && !c.comparing.CompareAndSwap(false, true) {
 		err = &cluster.RefusedError{Reason: "another check is under way on this node"}
 	}
+	c.record(r, nil, err)
 	if err != nil {
 		writeCallError(w, err)
 		return
 	}
-	c.log.Info("operator's call", "path", r.URL.Path, "by", edge.OperatorName(r))
 	ctx, cancel := context.WithCancelCause(r.Context())
 	defer cancel(nil)
 	w.Header().Set("Content-Type", "application/x-ndjson")

@@ -119,7 +119,7 @@ func Start(ctx context.Context, s Settings, with Deps) (_ *Running, err error) {
 		HTTPAddress: ports.http.Addr().String(), GRPCAddress: ports.grpc.Addr().String(), url: s.links(ports.http.Addr()), calls: ports.calls,
 		Shards:  node.AwaitServing,
 		Handler: ports.httpServer.Handler, Tokens: ports.tokens, Operator: ports.operator, Reload: func() error { return errors.Join(s.reloadKeys(node), node.ReloadKeys(ctx)) }, Failed: failed, Stop: ports.stop,
-		Status: node.Status, Quotas: ports.quotas, slowLog: node.SlowLog(),
+		Status: node.Status, Quotas: ports.quotas, slowLog: node.SlowLog(), audit: ports.audit,
 		Retire: func(ctx context.Context) {
 			ports.draining.Store(true)
 			node.Retire(ctx)
@@ -171,6 +171,7 @@ type ports struct {
 	handshakes *handshakeListener // the listener of grpcServer
 	tokens     access.Tokens
 	operator   http.Handler
+	audit      auditFunc
 	served     chan error
 	draining   atomic.Bool // set during the drain period
 	// calls holds the API metrics. It is nested in the node's registry.
@@ -215,7 +216,7 @@ func (p *ports) open(s Settings, with Deps) error {
 	if err := with.Registry.Register(p.calls); err != nil {
 		return err
 	}
-	p.tokens = tokens
+	p.tokens, p.audit = tokens, edge.AuditOperator
 	p.operator = withDataCheck(p.node, edge.Operator(append(backupCalls(p.node.Backups()), p.accesses.calls()...)...))
 	services, err := edge.Handler()
 	if err != nil {

@@ -65,6 +65,8 @@ type Running struct {
 	Quotas *quota.Ledger
 	// If set, Operator serves /admin/v1/ on the admin port.
 	Operator http.Handler
+	// If set, audit writes the audit entries of the cluster API.
+	audit auditFunc
 	// If set, Reload reloads the gossip keys and the encryption keys.
 	Reload func() error
 	// If set, adopt applies the settings that can change without a restart.
@@ -117,6 +119,9 @@ func (p *Runner) RunNode(ctx context.Context, s Settings, log *slog.Logger, prep
 		return IgnoreIfCancelled(ctx, fmt.Errorf("start: %w", err))
 	}
 	defer stopWithTimeout(&err, StopTimeout, node.Stop)
+	if node.audit != nil {
+		admin.Cluster.audit.Store(&node.audit)
+	}
 	admin.Cluster.Reloader.Store(&Reloader{Node: node, Log: log, Now: s})
 	s.Systemd.serveReloads(ctx, admin.Cluster.Reloader.Load())
 	if node.calls != nil {
