@@ -363,9 +363,13 @@ func TestCountLimitsASearch(t *testing.T) {
 		{"worker", byNumber(self) + "&_count=x", 400, "INVALID_VALUE"},
 		{"worker", byNumber(self) + "&_count=1&_count=2", 400, "INVALID_VALUE"},
 	} {
-		got := r.send(t, c.as, "GET", pds+"/Patient?"+c.query, "")
-		if got.status != c.status || !strings.Contains(got.body, c.want) {
-			t.Errorf("%+v: %v", c, got)
+		for method, got := range map[string]formResult{
+			"GET":  r.send(t, c.as, "GET", pds+"/Patient?"+c.query, ""),
+			"POST": r.postForm(t, c.as, "", c.query),
+		} {
+			if got.status != c.status || !strings.Contains(got.body, c.want) {
+				t.Errorf("%s %+v: %v", method, c, got)
+			}
 		}
 	}
 }
