@@ -16,19 +16,24 @@ import (
 //
 // The details are another person's if they contradict a name or the birth date, and confirm neither the birth date nor
 // a first name. One mistake, a nickname or a married name therefore passes. A family name confirms nothing, because
-// relatives share it. What is missing or a placeholder does neither, and nor does a name or a date that is only
-// similar.
+// relatives share it, and an initial or a middle name cannot outweigh both other details. What is missing, a placeholder
+// or part of a temporary identity does neither, and nor does a name or a date that is only similar.
 func IsOwner(d, current Details, known Identity) bool {
 	if current.IsUnidentified() {
 		return true
 	}
+	known, estimates := known.withoutTemporary(d, current)
 	birth := compareBirths(d.Birth, known.Births)
 	c := Compare(d, known)
-	if birth == equal || c.anyGiven == equal || hasFirstNameWithASlip(d, known) {
+	if birth == equal || c.firstGiven == equal {
 		return true
 	}
-	estimated := d.hasEstimatedBirth() || current.hasEstimatedBirth()
-	return c.anyGiven != conflict && c.family != conflict && (birth != conflict || estimated)
+	estimated := d.hasEstimatedBirth() || current.hasEstimatedBirth() || slices.Contains(estimates, d.Birth)
+	otherBirth, otherFamily := birth == conflict && !estimated, c.family == conflict
+	if c.anyGiven == equal || hasFirstNameWithASlip(d, known) {
+		return !otherBirth || !otherFamily
+	}
+	return c.anyGiven != conflict && !otherFamily && !otherBirth
 }
 
 // compareBirths compares a birth date with each that a person has had. A year or a month equals the days in it.

@@ -35,6 +35,29 @@ func (d Details) hasEstimatedBirth() bool {
 	return d.HasPhoneticName() || isNewYear(d.Birth) && slices.ContainsFunc(d.Names, Name.hasPlaceholder)
 }
 
+// withoutTemporary returns what may confirm the details d of a person who has since been identified, and the estimated
+// birth dates that it has left out. Those are the former ones on 1 January. If there is one, a former first name of the
+// phonetic alphabet goes too, unless d has such a family name.
+func (i Identity) withoutTemporary(d, current Details) (_ Identity, estimates []string) {
+	births := i.Births
+	i.Births = nil
+	for _, birth := range births {
+		if isNewYear(birth) && birth != current.Birth {
+			estimates = append(estimates, birth)
+		} else {
+			i.Births = append(i.Births, birth)
+		}
+	}
+	if estimates == nil || slices.ContainsFunc(d.Names, func(n Name) bool { return isPhoneticWord(n.Family) }) {
+		return i, estimates
+	}
+	i.Givens = slices.DeleteFunc(slices.Clone(i.Givens), func(given string) bool {
+		isCurrent := func(n Name) bool { return compact(n.Given) == compact(given) }
+		return isPhoneticWord(given) && !slices.ContainsFunc(current.Names, isCurrent)
+	})
+	return i, estimates
+}
+
 func isNewYear(birth string) bool { return strings.HasSuffix(birth, "-01-01") }
 
 // isPhoneticWord holds the phonetic alphabet. Data quality stores what it finds, so a change needs a backfill.

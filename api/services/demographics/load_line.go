@@ -98,12 +98,13 @@ func (s Seed) lastStatement(past pastLoads, says statement, old record.Record) (
 			untouched = untouched || line.version == old.Version
 		}
 	}
+	standing, err := people.AccessStatusOf(old)
 	if !untouched {
-		return last, nil
+		last.take(&says, s.notNews(past, last, says, old.Version, standing.Security))
+		return last, err
 	}
 	// Only a load's merge can have given the patient another status than the last line did. A repeat may end that
 	// status once the merged number no longer justifies it.
-	standing, err := people.AccessStatusOf(old)
 	if s.security != 0 && s.security != standing.Security {
 		last.stated &^= 1 << partSecurity
 	}
@@ -113,9 +114,25 @@ func (s Seed) lastStatement(past pastLoads, says statement, old record.Record) (
 	return last, err
 }
 
+// notNews returns the parts in which a line only lacks what its source has never had, and which must therefore not undo
+// an update. stored is the confidentiality of the Patient, which has the given version.
+func (s Seed) notNews(past pastLoads, last, says statement, version uint64, stored people.Security) (parts partSet) {
+	sourceHadLevel := last.stated.has(partSecurity) && last.digests[partSecurity] == uint32(stored) ||
+		past.hashes.isUntouched(version)
+	if s.security != 0 && s.security.Stricter(stored) != s.security && !sourceHadLevel {
+		parts = parts.with(partSecurity, true)
+	}
+	// A whole Patient states every part, but after rows it says nothing new by leaving one empty.
+	if s.fields == 0 && past.stored != nil {
+		empty := everyPart &^ says.differing(&statement{})
+		parts |= says.stated & empty &^ last.stated &^ (statusParts | nameParts | addressParts)
+	}
+	return parts
+}
+
 // mergedOnto returns the seed of the whole patient that results from mergeLine.
 func (s Seed) mergedOnto(tx *txn.Tx, old record.Record, last, says statement) (_ Seed, err error) {
-	line := sentLine{says: says, fields: s.fields, now: s.now}
+	line := sentLine{says: says, fields: s.fields, forced: s.forced || !s.isLine, now: s.now}
 	if line.patient, err = fhir.ParseJSON(s.body(1)); err != nil {
 		return s, fmt.Errorf("demographics: seed: %w", err)
 	}

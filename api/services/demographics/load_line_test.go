@@ -242,7 +242,7 @@ func TestAnUnchangedStatusUndoesNoLaterOne(t *testing.T) {
 	for _, step := range []struct{ level, mobile, want string }{
 		{"U", "07700900456", `["V","2024-05-02","07700900456"]`},
 		{"U", "07700900789", `["V","2024-05-02","07700900789"]`},
-		{"R", "07700900789", `["R","2024-05-02","07700900789"]`},
+		{"R", "07700900789", `["V","2024-05-02","07700900789"]`},
 	} {
 		rejection := s.loadLine(t, line(step.level, step.mobile), demographics.LineOptions{})
 		if got := s.janeHas("[meta.security.0.code,deceasedDateTime,telecom.0.value]"); got != step.want {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/framework/matching"
 	"vertebra/api/framework/people"
 )
 
@@ -19,6 +20,8 @@ type sentLine struct {
 	says    statement
 	// fields is 0 for a whole Patient.
 	fields fieldSet
+	// forced is LineOptions.Force, and is also set for a sandbox's seed.
+	forced bool
 	// now determines which registration is current.
 	now time.Time
 }
@@ -32,6 +35,9 @@ func mergeLine(stored *fhir.Value, last statement, line sentLine) (merged *fhir.
 	held := hashParts(stored).statement(everyPart)
 	differs := line.says.differing(&held)
 	changed = withWholeAddress(line.says.changedSince(&last), line.says.stated, last.stated, differs)
+	if !line.forced {
+		changed &^= placeholdersFor(stored, line.patient)
+	}
 	kept := differs &^ changed & detailParts
 
 	// Decide the statuses before the details change either Patient.
@@ -63,6 +69,19 @@ func mergeLine(stored *fhir.Value, last statement, line sentLine) (merged *fhir.
 	}
 	assignItemIDs(merged)
 	return merged, changed
+}
+
+// placeholdersFor returns the parts of a real stored name that a line would replace with a placeholder, such as Baby.
+func placeholdersFor(stored, line *fhir.Value) (parts partSet) {
+	from, to := usualName(line), usualName(stored)
+	replaces := func(sent, held string) bool {
+		return matching.IsPlaceholderName(sent) && held != "" && !matching.IsPlaceholderName(held)
+	}
+	given := func(name *fhir.Value) string { return strings.Join(wordsIn(name.Get("given")), " ") }
+	if replaces(given(from), given(to)) {
+		parts = 1<<partFirstName | 1<<partMiddleNames
+	}
+	return parts.with(partSurname, replaces(from.Get("family").Str(), to.Get("family").Str()))
 }
 
 // withWholeAddress makes an address change as a whole, because the street of one address and the postcode of another
