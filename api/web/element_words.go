@@ -87,6 +87,13 @@ func valuesOf(value gjson.Result, label string) (all []string) {
 		all = append(all, Join(": ", label, codingWords(value)))
 		value = withoutMembers(value, "code", "display", "system", "version")
 	}
+	// The code of an organisation says more than the type and the system that usually precede it.
+	if code := value.Get("identifier.value"); code.Type == gjson.String {
+		identifier := value.Get("identifier")
+		all = append(all, Join(": ", label, code.Str))
+		all = append(all, valuesOf(withoutMembers(identifier, "value"), label)...)
+		value = withoutMembers(value, "identifier")
+	}
 	for key, inner := range value.ForEach {
 		switch name := key.Str; {
 		case name == "id":

@@ -30,7 +30,7 @@ func fillForPages(t *testing.T, node *process) *transcriptPlayer {
 	player := &transcriptPlayer{base: node.base(), admin: "http://" + node.admin, seed: []byte(`{"seed":{}}`)}
 	player.play(t, string(steps))
 	for range 2 { // creating the example is idempotent
-		newVisitor(t, node.base()).open("/records/example", "", "").sees(200, "Allergies: Penicillin (Anaphylaxis); Latex (Rash)", "2 records")
+		newVisitor(t, node.base()).open("/records/example", "", "").sees(200, "Allergies: Penicillin (Anaphylaxis, Date: 2009); Latex (Rash, Date: 2014)", "2 records")
 	}
 	return player
 }
@@ -239,7 +239,7 @@ func TestPagesOfASandbox(t *testing.T) {
 	t.Run("a record", func(t *testing.T) {
 		v := find(t, "999 500 0008").sees(200, "OKAFOR, Margaret Adaeze (Mrs)", "Needs an interpreter: Igbo", "Ask first", "!Penicillin",
 			"Now: Ready for a pharmacy", "7B41D0-A83008-0C9E3B", "Mental health crisis plan", "Seasonal influenza vaccination 04-Nov-2025 FX127")
-		v.open("", "ground", "agreed").sees(200, "Allergies: Penicillin (Anaphylaxis); Latex (Rash)", "Warfarin 3 mg tablets", "High blood pressure, 2018")
+		v.open("", "ground", "agreed").sees(200, "Allergies: Penicillin (Anaphylaxis, Date: 2009); Latex (Rash, Date: 2014)", "Warfarin 3 mg tablets", "High blood pressure, 2018")
 		v.runCommands(8)
 		find(t, "9995000008").open("", "content", "penicillin").sees(200, "Nothing that was searched", "Not searched: summary", "!Penicillin").
 			open("", "ground", "agreed").sees(200, "Search Summary,", "!Not searched: summary").
@@ -308,7 +308,7 @@ func TestPagesOfASandbox(t *testing.T) {
 | {"resource":{"resourceType":"Patient","id":"9995000032","name":[{"use":"usual","family":"Lindqvist"}],"gender":"female","birthDate":"1991-11-02"}}]}}
 < 200`)
 		v := newVisitor(t, "http://"+node.admin+"/console/versions")
-		v.open("", "number", "999 500 0059").sees(200, "2 versions", "Name was VAN DER BERG, Joost now BERG, Joost", "!Gender")
+		v.open("", "number", "999 500 0059").sees(200, "2 versions", "Name was van der Berg, Joost now Berg, Joost", "!Gender")
 		v.open("", "number", "9995000032").sees(200, "Address changed", "!Secret", "!01632")
 		v.open("", "number", "9995000067").sees(404, "No person has this NHS number")
 	})
@@ -340,7 +340,7 @@ func TestPagesOfASandbox(t *testing.T) {
 		confirm("maintenance")
 		v.sees(200, "!maintenance window is open")
 		// Dead letters are checked first, because the list can be briefly unavailable during a merge.
-		v.open("dead-letters").sees(200, "0 dead letters").open("", "id", "1").sees(404, "was not sent again")
+		v.open("dead-letters").sees(200, "0 dead letters").open("", "id", "1").sees(200, "had already been resent or discarded")
 		v.open("change?verb=merge&shard=1&with=1").sees(409, "a merge takes two shards")
 		v.open("change?verb=split&shard=1").sees(200, "the new shard 3", "vertebra cluster split 1 --wait")
 		split := append(v.decision(""), "sure", "1")

@@ -19,24 +19,28 @@ var (
 
 // describeAllergy returns a row of an allergy table as one line, such as "Penicillin (Anaphylaxis, Severe)".
 //
-// Any column may hold the substance, so the headings only choose the cell that comes first. Every other cell follows.
+// Any column may hold the substance, so the headings only choose the cell that comes first. Every other cell follows,
+// with the dates last.
 func (b Block) describeAllergy(row Row) string {
 	name := b.nameColumn(row)
 	if name < 0 {
 		return join(", ", row.Cells)
 	}
-	var details []string
+	var details, dates []string
 	for i, cell := range row.Cells {
 		heading := b.Head.Cells[i]
 		isDate := strings.TrimSpace(date.ReplaceAllString(strings.ToLower(cell), "")) == ""
 		switch {
 		case i == name, cell == "":
-		case isDate, cell == struckCell, bareAnswer.MatchString(cell), statesAbsence(cell):
+		case isDate:
+			dates = append(dates, join(": ", []string{heading, cell}))
+		case cell == struckCell, bareAnswer.MatchString(cell), statesAbsence(cell):
 			details = append(details, join(": ", []string{heading, cell}))
 		default:
 			details = append(details, cell)
 		}
 	}
+	details = append(details, dates...)
 	if details == nil {
 		return row.Cells[name]
 	}

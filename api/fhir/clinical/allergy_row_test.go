@@ -20,7 +20,7 @@ func allergiesOfTable(rows ...[]string) []string {
 
 func TestAllergyRowKeepsItsQualifiers(t *testing.T) {
 	for _, c := range []struct{ head, row, want string }{
-		{"Date|Description|Causative agent", "2009|Rash|Codeine", "Codeine (Date: 2009, Rash)"},
+		{"Date|Description|Causative agent", "2009|Rash|Codeine", "Codeine (Rash, Date: 2009)"},
 		{"Description|Certainty", "Latex|Refuted", "Latex (Refuted)"},
 		{"Description|Start date|End date", "Egg|2001|2015", "Egg (Start date: 2001, End date: 2015)"},
 		{"Description|Severity|Status", "Egg|Unknown|No", "Egg (Severity: Unknown, Status: No)"},

@@ -220,17 +220,21 @@ func TestOnlyARealOutageIsCalledOne(t *testing.T) {
 
 func TestResendingTwiceSendsOnce(t *testing.T) {
 	resends := 0
-	c := New(Config{Admin: http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-		if r.Method == http.MethodPost {
-			resends++
+	c := New(Config{Admin: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method != http.MethodPost {
+			return
+		}
+		if resends++; resends == 1 { // a colleague was quicker
+			w.WriteHeader(http.StatusNotFound)
 		}
 	})})
 	for range 2 {
-		r := httptest.NewRequest("POST", lettersPath, strings.NewReader("request=11c46f5f-cdef-4865-94b2-0ee0edcc26da&id=1&id=2"))
+		r := httptest.NewRequest("POST", lettersPath, strings.NewReader("request=11c46f5f-cdef-4865-94b2-0ee0edcc26da&id=1&id=2&id=3"))
 		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 		w := httptest.NewRecorder()
 		c.ServeHTTP(w, r)
-		if page := pageOf(t, c, w.Header().Get("Location")); !strings.Contains(page, "2 deliveries are on their way") || resends != 2 {
+		page := pageOf(t, c, w.Header().Get("Location"))
+		if !strings.Contains(page, "2 deliveries are on their way") || !strings.Contains(page, "1 letter had") || resends != 3 {
 			t.Errorf("%d resends: %s", resends, page)
 		}
 	}

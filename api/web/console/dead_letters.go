@@ -53,18 +53,23 @@ func (c *Console) lateWebhooks(r *http.Request) (late []lateWebhook, complete bo
 
 // resent is the result of sending dead letters again. Failure is the response for the first that was not sent, if any.
 type resent struct {
-	Count   int
-	Failure *web.Response
+	// Gone counts the letters that had already been resent or discarded.
+	Count, Gone int
+	Failure     *web.Response
 }
 
 // resend sends the form's letters again, and stops at the first that fails.
 func (c *Console) resend(r *http.Request) (result resent) {
 	for _, id := range r.PostForm["id"] {
-		if resp := c.call(web.Detached(r), "/admin/v1/events/resend", map[string]string{"id": id}, nil); !resp.OK() {
+		switch resp := c.call(web.Detached(r), "/admin/v1/events/resend", map[string]string{"id": id}, nil); {
+		case resp.OK():
+			result.Count++
+		case resp.Status == http.StatusNotFound:
+			result.Gone++
+		default:
 			result.Failure = &resp
-			break
+			return result
 		}
-		result.Count++
 	}
 	return result
 }

@@ -39,13 +39,14 @@ type registration struct {
 // register stores a mailbox, and returns its registration without the secrets.
 func (s *Server) register(ctx context.Context, change service.Registration[registration]) (any, error) {
 	id := change.Sent.ID
-	service.AdminAudit(ctx).SetTarget(id)
 	var result registration
+	var existed bool
 	err := s.env.Store.Update(ctx, mailboxes.RegistrySubject(id), func(tx *txn.Tx) error {
 		stored, found, err := mailboxes.Find(tx, id)
 		if err != nil {
 			return err
 		}
+		existed = found
 		if result, err = change.Apply(registration{Mailbox: stored}); err != nil {
 			return err
 		}
@@ -57,6 +58,9 @@ func (s *Server) register(ctx context.Context, change service.Registration[regis
 		}
 		return mailboxes.Register(tx, result.Mailbox)
 	})
+	if existed {
+		service.AdminAudit(ctx).SetTarget(id)
+	}
 	if err != nil {
 		return nil, service.AsBadOperation(err, mailboxes.ErrBadMailbox)
 	}

@@ -319,7 +319,8 @@ test("the back office merges two duplicates, undoes the merge and reviews what w
   await follow(page, "Compare 999 500 0148 and 999 500 0156");
   await shows(page, "3 differences");
   assert.deepEqual(await page.locator("mark").allTextContents(),
-    ["PENNYCOOK,", "Jean", "(Ms)", "PENNYCOOKE,", "Flat", "1,", "07700900518", "(mobile)"]);
+    ["Pennycook,", "Jean;", "prefix:", "Ms", "Pennycooke,", "01-Feb-2016", "Flat", "1,", "19-Aug-2025", "07700900518;",
+      "use:", "mobile"]);
   await inspect(page, "office-pair");
 
   await follow(page, "Keep 999 500 0148");

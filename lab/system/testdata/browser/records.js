@@ -181,7 +181,7 @@ test("a comparison and a merge's preview show the needs that would be lost", asy
   await startInOffice(page, "Compare records", source, target);
   await sees(page, "office-needs", /^[1-9] differences$/, "interpreter", "Braille");
   await page.getByRole("link", { name: "Keep" }).last().click();
-  await sees(page, "office-needs-preview", /differ in: communication, contact preference/, "Braille");
+  await sees(page, "office-needs-preview", /differ in: language, contact preference/, "Braille");
 });
 
 test("a confirmation applies only to its preview, and an outcome shows the present", async () => {

@@ -64,6 +64,13 @@ test("a cookie opens nothing after its sign-out", async () => {
   assert.doesNotMatch(await page.content(), /Rushworth/i);
 });
 
+test("an unattended record leaves the screen when its token expires", async () => {
+  const page = await openRecord();
+  await page.clock.setFixedTime(Date.now() + 11 * 60 * 1000);
+  await sees(page, "strict-expired", "Your token has expired");
+  assert.doesNotMatch(await page.content(), /Rushworth/i);
+});
+
 test("the API page promises no tokens", async () => {
   const page = await open(CLIENTS + "/docs");
   await shows(page, /\d+ of \d+ operations/);
