@@ -178,6 +178,7 @@ func newSealedRig(t *testing.T) *sealedRig {
 	r := &sealedRig{t: t, over: &apitest.Cluster{Time: time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)},
 		destinations: &fakeDestinations{id: "c1"}, rng: mathrand.New(mathrand.NewPCG(1, 2)), dir: t.TempDir()}
 	r.keeping, r.shipper = newKeeping(r.over, r.destinations), openShipper(t, r.over, t.TempDir(), "n1@ab")
+	r.shipper.Objects = r.Objects
 	return r
 }
 
