@@ -7,7 +7,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"vertebra/consensus/condlock"
 	"vertebra/storage/record"
 )
 
@@ -29,18 +28,16 @@ type Shard struct {
 	queued                        atomic.Uint64 // index up to which the queue was dropped since Open
 	collected, expired            atomic.Uint64 // indexes up to which garbage and expiry markers were removed since Open
 	installs                      atomic.Uint64 // counts the starts and ends of installations; see installedSince
-	// opening orders the opening of a Pebble snapshot against the start of an installation; see openSnapshot.
-	opening            condlock.Mutex
-	dropped            atomic.Bool // DropShard was called
-	absorbed, released atomic.Bool // see [Shard.AbsorbedShard]
-	taken              atomic.Pointer[Shard]
-	failed             error        // permanent error from Apply
-	heads              headCache    // used only by Apply
-	scratch            applyScratch // used only by Apply
-	recent             recentKeys   // used only by Apply
-	writes             stripeWrites // used by the store's readCache
-	gaps               postingGaps
-	lists              listChanges
+	dropped                       atomic.Bool   // DropShard was called
+	absorbed, released            atomic.Bool   // see [Shard.AbsorbedShard]
+	taken                         atomic.Pointer[Shard]
+	failed                        error        // permanent error from Apply
+	heads                         headCache    // used only by Apply
+	scratch                       applyScratch // used only by Apply
+	recent                        recentKeys   // used only by Apply
+	writes                        stripeWrites // used by the store's readCache
+	gaps                          postingGaps
+	lists                         listChanges
 
 	sameTerms atomic.Pointer[SameTermsFunc] // see CompareTerms
 }

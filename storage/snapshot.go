@@ -57,10 +57,10 @@ func (s *Shard) Snapshot() (*Snapshot, error) {
 	}
 	kept, err := out.readMeta(s.id)
 	if err != nil {
-		return nil, errors.Join(err, out.db.Close())
+		return nil, errors.Join(err, out.Close())
 	}
 	if kept.Generation != bounds.Generation || kept.PendingChild != bounds.PendingChild || kept.Folding() != bounds.Folding() { // the spans are stale
-		return nil, errors.Join(fmt.Errorf("%w: shard %d is being split or merged", ErrNotApplied, s.id), out.db.Close())
+		return nil, errors.Join(fmt.Errorf("%w: shard %d is being split or merged", ErrNotApplied, s.id), out.Close())
 	}
 	out.manifest = Manifest{
 		Shard: s.id, Bounds: kept.Bounds,
@@ -69,11 +69,10 @@ func (s *Shard) Snapshot() (*Snapshot, error) {
 	return out, nil
 }
 
-// openSnapshot opens a snapshot of some ranges, or returns nil during an installation. Pebble panics if it excises a
-// range of a snapshot that still depends on a memtable, so one must not even be opened then.
+// openSnapshot opens a snapshot of some ranges, or returns nil during an installation.
 func (s *Shard) openSnapshot(ranges []pebble.KeyRange) *pebble.EventuallyFileOnlySnapshot {
-	s.opening.Lock()
-	defer s.opening.Unlock()
+	s.store.snapshotting.Lock()
+	defer s.store.snapshotting.Unlock()
 	if s.installedSince(s.installs.Load()) {
 		return nil
 	}
@@ -99,7 +98,10 @@ func (s *Snapshot) Close() error { return s.store.closeSnapshot(s.db) }
 // closeSnapshot closes a snapshot of the state, and has the files deleted that only it kept. Pebble leaves that to its
 // next flush or compaction, for which a rewrite of an idle store would wait in vain.
 func (s *Store) closeSnapshot(snapshot *pebble.EventuallyFileOnlySnapshot) error {
-	if err := snapshot.Close(); err != nil {
+	s.snapshotting.Lock()
+	err := snapshot.Close()
+	s.snapshotting.Unlock()
+	if err != nil {
 		return err
 	}
 	if s.readOnly || s.state.Metrics().Table.ObsoleteCount == 0 || s.CompactionBacklogged() {

@@ -143,10 +143,7 @@ func (j *installation) installLayers() error {
 	}
 	shard.releaseAbsorbed()
 	shard.floor.Store(m.Index) // readers wait for the visible index to reach the floor
-	shard.opening.Lock()
-	shard.installs.Add(1)
-	shard.opening.Unlock()
-	if err := s.state.Flush(); err != nil { // the snapshots that are open then depend only on files
+	if err := shard.beginInstallation(); err != nil {
 		return s.failInstallation(shard, err)
 	}
 	if err := j.replace(layers); err != nil {
@@ -154,6 +151,20 @@ func (j *installation) installLayers() error {
 	}
 	shard.installs.Add(1)
 	return nil
+}
+
+// beginInstallation makes it safe to excise the shard's ranges. Pebble panics if it excises a range of a snapshot that
+// still depends on a memtable. No snapshot is opened from now on, and a flush makes the open ones depend only on files.
+func (s *Shard) beginInstallation() error {
+	lock := &s.store.snapshotting
+	lock.Lock()
+	s.installs.Add(1)
+	lock.Unlock()
+	err := s.db.Flush()
+	// The flush passes over a snapshot whose closing has begun, so wait for that.
+	lock.Lock()
+	defer lock.Unlock()
+	return err
 }
 
 // installedSince reports whether an installation of layers has been in progress at any time since s.installs had the

@@ -16,6 +16,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/bloom"
 
+	"vertebra/consensus/condlock"
 	"vertebra/storage/record"
 )
 
@@ -138,6 +139,8 @@ type Store struct {
 	session uint64
 	// halfInstalled is set once an installation has failed after writing its marker.
 	halfInstalled atomic.Bool
+	// snapshotting is held while a Pebble snapshot of a shard is opened or closed; see [Shard.beginInstallation].
+	snapshotting condlock.Mutex
 	// rewriteLock is held to lower or discard the RewriteProgress.
 	rewriteLock channelLock
 
