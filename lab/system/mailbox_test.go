@@ -51,7 +51,8 @@ func TestMailboxCommands(t *testing.T) {
 		{"\xff\xfew\x00\n\x00k\x00\n\x00", []string{"add", "A1", "--ods", "X26"}, 0, "w"},
 		{"w\xfcrd\nkey\n", []string{"add", "A1", "--ods", "X26"}, cli.ExitUsage, ""},
 		{"word\n", []string{"add", "A1", "--ods", "X26"}, cli.ExitUsage, ""},
-		{"word\nkey\n", []string{"add", "A1"}, 0, "word"},
+		{"word\nkey\n", []string{"add", "A1"}, 0, ""},
+		{"word\nkey\n", []string{"add", "A1", "--secrets", "-"}, 0, "word"},
 		{"", []string{"add", "A1", "--strict"}, 0, ""},
 		{"", []string{"add", "A1", "--secrets", file + "x"}, cli.ExitUsage, ""},
 	} {
