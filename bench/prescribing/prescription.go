@@ -50,8 +50,8 @@ type Prescription struct {
 	Items    [2]string
 	// Number is the patient's NHS number: it is never to be printed.
 	Number string
-	// If set, Born is the patient's birth date, which a node compares with its record. The order has no first name, so it
-	// is accepted without.
+	// If set, Born is the patient's birth date, which a node compares with its record. Otherwise the order has only
+	// placeholders, which contradict no patient.
 	Born string
 	// Pharmacy is the nominated one.
 	Pharmacy string
@@ -127,7 +127,7 @@ func Collect(message, pharmacy string) []byte {
 func fill(template string, p Prescription, message, release, pharmacy string, now time.Time) []byte {
 	return []byte(strings.NewReplacer(
 		"{{message}}", message, "{{id}}", p.ID, "{{long}}", p.Long, "{{item1}}", p.Items[0], "{{item2}}", p.Items[1],
-		"{{number}}", p.Number, "{{born}}", cmp.Or(p.Born, "1948-04-30"), "{{pharmacy}}", pharmacy, "{{release}}", release,
+		"{{number}}", p.Number, "{{born}}", cmp.Or(p.Born, "1948-01-01"), "{{pharmacy}}", pharmacy, "{{release}}", release,
 		"{{now}}", now.UTC().Format(time.RFC3339), "{{today}}", now.UTC().Format(time.DateOnly),
 	).Replace(template))
 }
