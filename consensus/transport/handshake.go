@@ -242,6 +242,8 @@ func (n *Node) greet(ctx context.Context, raw net.Conn, want Peer, c class, gree
 		return nil, fmt.Errorf("%w: %v", ErrPeerBusy, r.verdict)
 	case r.verdict == wrongVersion && r.version < lowest:
 		return nil, outdatedError(want, advice)
+	case r.verdict == disputed && r.from == want:
+		return nil, fmt.Errorf("%w: %w", errDisputed, &WrongPeerError{want.ServerID(), r.from.ServerID(), r.verdict.String()})
 	case r.verdict != welcome:
 		return nil, &WrongPeerError{want.ServerID(), r.from.ServerID(), r.verdict.String()}
 	case r.from != want:
@@ -252,8 +254,11 @@ func (n *Node) greet(ctx context.Context, raw net.Conn, want Peer, c class, gree
 	return &link{conn, reader, want, r.address, r.version, r.cancelled, ""}, nil
 }
 
+// errDisputed means that either end's Config.CheckHandshakeNote has rejected a handshake.
+var errDisputed = errors.New("disputed")
+
 func disputeError(peer Peer, reason error) error {
-	return fmt.Errorf("%w: %s: %w", ErrWrongPeer, peer.Node, reason)
+	return fmt.Errorf("%w: %w by or with %s: %w", ErrWrongPeer, errDisputed, peer.Node, reason)
 }
 
 // secure performs the TLS handshake, if configured, and returns the node named in the peer's certificate.

@@ -2,6 +2,7 @@ package transport
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -93,13 +94,17 @@ func (n *Node) isConfirmed(l *link) bool {
 }
 
 // TryConnection opens a new connection to a peer and closes it, which leaves their session alone. A failure means that
-// this node could not replace that session if it broke.
+// this node could not replace that session if it broke. A disputed note is none: the peer was reached, and news that came
+// over the session may only have overtaken the note.
 func (n *Node) TryConnection(ctx context.Context, to raft.ServerID) error {
 	p, err := n.peer(to)
 	if err != nil {
 		return err
 	}
 	l, err := p.reach(ctx, classStandby, alwaysGreet)
+	if errors.Is(err, errDisputed) {
+		return nil
+	}
 	if err != nil {
 		return err
 	}
