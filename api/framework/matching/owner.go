@@ -74,7 +74,7 @@ type OwnerCheck struct {
 	Index Index
 }
 
-// Ownership says whether a Patient that a client has sent describes the owner of an NHS number.
+// Ownership reports whether a submitted Patient describes the owner of an NHS number.
 type Ownership struct {
 	// Another means that it describes another person.
 	Another bool

@@ -35,9 +35,8 @@ func (d Details) hasEstimatedBirth() bool {
 	return d.HasPhoneticName() || isNewYear(d.Birth) && slices.ContainsFunc(d.Names, Name.hasPlaceholder)
 }
 
-// withoutTemporary returns what may confirm the details d of a person who has since been identified, and the estimated
-// birth dates that it has left out. Those are the former ones on 1 January. If there is one, a former first name of the
-// phonetic alphabet goes too, unless d has such a family name.
+// withoutTemporary removes estimated birth dates, which are former dates on 1 January, and returns them separately. If
+// there are any, it also removes former first names from the phonetic alphabet, unless d has a phonetic family name.
 func (i Identity) withoutTemporary(d, current Details) (_ Identity, estimates []string) {
 	births := i.Births
 	i.Births = nil
