@@ -12,8 +12,8 @@ const (
 	// Range matches a value v with Values[0] <= v <= Values[1]. An empty bound is unlimited. Dates are written
 	// YYYYMMDD, so they sort as text.
 	Range
-	// Wildcard matches one of the patterns in Values, in which * matches any run of characters and ? exactly one. A
-	// pattern must start with a literal.
+	// Wildcard matches one of the patterns in Values, in which * matches any run of characters and ? exactly one.
+	// Unless a pattern starts with a literal, it can only filter the postings that another criterion selects.
 	Wildcard
 	// Words matches text that contains every word of Values[0].
 	Words
@@ -64,8 +64,8 @@ type Query struct {
 	SubjectCheck *SubjectCheck
 	// If set, Tally reduces the matches to totals on the nodes that find them. Set it with [Query.Tallied].
 	Tally *Tally
-	// ShardOf, if set, restricts the search to this subject's shard.
-	ShardOf string
+	// Slots, if set, restricts the search to the shards that own one of these slots. Each is searched whole.
+	Slots *SlotRange
 	// AllowPartial lets the search leave out shards that have no leader, which its result then reports. Set it only if
 	// a missing match is harmless.
 	AllowPartial bool
@@ -79,6 +79,9 @@ type Query struct {
 	Name string
 	Args []byte
 }
+
+// SlotRange has the slots from Low to High, inclusive.
+type SlotRange struct{ Low, High uint16 }
 
 // SubjectCheck resolves hits whose documents do not show whether their subject may be disclosed. It is consulted once for each
 // subject with a hit.

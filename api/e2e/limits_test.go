@@ -174,7 +174,7 @@ func TestFaultsAreLoggedWithoutTheirText(t *testing.T) {
 	}
 }
 
-// The Age header is rounded up to whole seconds, and is sent only if the client allows stale reads. Every response has
+// The Age header is rounded up to whole seconds, and is sent only if the client allows stale reads. Every read has
 // a position.
 func TestAge(t *testing.T) {
 	t.Parallel()

@@ -29,7 +29,7 @@ func FuzzPeerCodec(f *testing.F) {
 	f.Add(appendSearchResult(nil, SearchResult{TooMany: true, Position: at}))
 	f.Fuzz(func(t *testing.T, resp []byte) {
 		_, _, _, _ = decodeViewResponse(resp, id, key.Subject)
-		_, _ = decodeSearchResult(resp)
+		_, _ = decodeSearchResult(resp, &prefetch.Hint{})
 		if at, what, of, skip, err := decodeReadRequest(resp); err == nil {
 			once := appendReadRequest(nil, id, at, what, of, skip)[1:]
 			if a, w, o, s, err := decodeReadRequest(once); err != nil || a != at || w != what || o != of || s != skip {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -33,9 +34,11 @@ type SearchResult struct {
 	routes *shard.Routes
 	// skipped has the subjects whose pending writes the search did not wait for.
 	skipped subjectSet
+	// prefetched has the records that peers have sent with their matches.
+	prefetched map[record.Subject]bundle
 }
 
-// IsRemote reports whether any shard was searched remotely, in which case reading its matches costs a round trip.
+// IsRemote reports whether any shard was searched remotely, in which case reading a match may cost a round trip.
 func (f SearchResult) IsRemote() bool { return len(f.Servers) > 0 }
 
 // add merges a partial result into f.
@@ -56,6 +59,11 @@ func (f *SearchResult) add(part SearchResult, limit int) {
 	f.Age = base.Older(f.Age, part.Age)
 	if len(part.skipped) > 0 {
 		f.skipped = newSubjectSet(append(f.skipped, part.skipped...))
+	}
+	if f.prefetched == nil {
+		f.prefetched = part.prefetched
+	} else {
+		maps.Copy(f.prefetched, part.prefetched)
 	}
 }
 
@@ -85,12 +93,17 @@ func (rt *Router) ViewAtSearch(ctx context.Context, found SearchResult, subject 
 			return nil, base.ErrClosed
 		}
 	}
-	v.Reading = &RemoteRead{ctx: ctx, router: rt, shard: s, server: server, at: at.Index} // a later version may not match
+	remote := &RemoteRead{ctx: ctx, router: rt, shard: s, server: server, at: at.Index} // a later version may not match
+	if b, ok := found.prefetched[subject]; ok {
+		remote.subject, remote.Bundle = subject, b
+	}
+	v.Reading = remote
 	return v, nil
 }
 
 // Search runs a query on every data shard at its visible index. Shards without a local replica are searched on a small
-// set of nearby nodes. It returns ErrTooBroad if the search has too many candidates.
+// set of nearby nodes, which also send the records of their matches that the context's prefetch hint lists. It returns
+// ErrTooBroad if the search has too many candidates.
 //
 // If a shard has had no leader for LeaderTimeout, a linearizable search fails at once, or leaves the shard out if the
 // query allows that.
@@ -165,8 +178,8 @@ const searchTries = 3
 
 // shardsOf returns the shards that a query needs. The caller must not modify the list.
 func shardsOf(r *shard.Routes, q *index.Query) []*shard.Shard {
-	if q.ShardOf != "" {
-		return []*shard.Shard{r.ShardOf(record.Subject(q.ShardOf))}
+	if q.Slots != nil {
+		return r.ShardsIn(record.Slot(q.Slots.Low), record.Slot(q.Slots.High))
 	}
 	return r.Shards()[1:]
 }

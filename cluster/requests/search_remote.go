@@ -15,6 +15,7 @@ import (
 	"vertebra/cluster/shard"
 	"vertebra/index"
 	"vertebra/storage/record"
+	"vertebra/storage/record/prefetch"
 )
 
 // errIndexRebuilding means that a search needs this node's index, which will not be ready before the search times out.
@@ -90,6 +91,10 @@ func (rt *Router) searchAt(ctx context.Context, server string, shards []*shard.S
 		req = binary.AppendUvarint(req, uint64(s.ID))
 		req = appendFreshness(req, s.ID, f)
 	}
+	hint := rt.hintForPeer(ctx, q)
+	if hint != nil {
+		req = appendHint(req, hint)
+	}
 	resp, err := rt.Host.CallAt(ctx, server, rpc.CallSearch, req)
 	if err != nil {
 		return SearchResult{}, err
@@ -98,7 +103,7 @@ func (rt *Router) searchAt(ctx context.Context, server string, shards []*shard.S
 	if err != nil {
 		return SearchResult{}, err
 	}
-	found, err := decodeSearchResult(resp)
+	found, err := decodeSearchResult(resp, hint)
 	found.skipped = skipped
 	if found.Age > 0 {
 		found.Age += rt.Host.Clock.Base.Now().Sub(began)
@@ -110,6 +115,7 @@ func (rt *Router) searchAt(ctx context.Context, server string, shards []*shard.S
 }
 
 // HandleSearch handles CallSearch. The request has one freshness per shard, since each carries that shard's position.
+// It may end with a hint.
 func (rt *Router) HandleSearch(ctx context.Context, body []byte) ([]byte, error) {
 	c := decoder{record.Decoder{Rest: body}}
 	name, args := string(c.Bytes()), c.Bytes()
@@ -149,6 +155,13 @@ func (rt *Router) HandleSearch(ctx context.Context, body []byte) ([]byte, error)
 		f = part
 		in = append(in, r)
 	}
+	var hint *prefetch.Hint
+	if len(c.Rest) > 0 {
+		hint = c.hint()
+		if len(c.Rest) > 0 {
+			c.hintExtension(hint)
+		}
+	}
 	if err := c.end(); err != nil {
 		return nil, err
 	}
@@ -159,7 +172,11 @@ func (rt *Router) HandleSearch(ctx context.Context, body []byte) ([]byte, error)
 		return nil, err
 	}
 	resp := appendSkipped(nil, f, found.skipped)
-	return appendSearchResult(resp, found), nil
+	resp = appendSearchResult(resp, found)
+	if hint != nil {
+		resp = appendPrefetched(resp, found, in, hint)
+	}
+	return resp, nil
 }
 
 func appendSearchResult(b []byte, f SearchResult) []byte {
@@ -182,7 +199,8 @@ func appendSearchResult(b []byte, f SearchResult) []byte {
 	return b
 }
 
-func decodeSearchResult(b []byte) (f SearchResult, err error) {
+// decodeSearchResult decodes the response to a request with the given hint, which may be nil.
+func decodeSearchResult(b []byte, hint *prefetch.Hint) (f SearchResult, err error) {
 	c := decoder{record.Decoder{Rest: b}}
 	f.TooMany = c.Byte() == 1
 	f.Age = time.Duration(c.Varint())
@@ -193,6 +211,9 @@ func decodeSearchResult(b []byte) (f SearchResult, err error) {
 	f.Position = base.PositionOf(places)
 	for n := c.Uvarint(); n > 0 && !c.Bad; n-- {
 		f.Matches = append(f.Matches, index.Match{Subject: string(c.Bytes()), Score: math.Float64frombits(c.Uvarint())})
+	}
+	if hint != nil {
+		f.prefetched = c.prefetched(hint)
 	}
 	return f, c.end()
 }

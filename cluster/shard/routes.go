@@ -50,6 +50,16 @@ func (r *Routes) Claim(id base.ShardID) Claim {
 // ShardOf returns the shard that owns a subject.
 func (r *Routes) ShardOf(subject record.Subject) *Shard { return r.byID[r.bySlot[subject.Slot()]] }
 
+// ShardsIn returns the shards that own a slot from low to high, sorted by ID.
+func (r *Routes) ShardsIn(low, high record.Slot) (shards []*Shard) {
+	for i, c := range r.claims {
+		if c.Low <= high && low <= c.High {
+			shards = append(shards, r.shards[i])
+		}
+	}
+	return shards
+}
+
 // Shards is like [Table.Shards].
 func (r *Routes) Shards() []*Shard { return r.shards }
 

@@ -13,7 +13,7 @@ import (
 )
 
 // numberStore holds sorted numbers in several shards. Like a node, it searches one shard after another and stops at the
-// limit. A query selects the range from its Name to its ShardOf.
+// limit. A query selects the range from its Name to its Args.
 type numberStore struct {
 	Store
 	shards [][]int64
@@ -33,7 +33,7 @@ func newNumberStore(rng *rand.Rand, shards int, sorted []int64) *numberStore {
 
 func (s *numberStore) SearchWithin(_ context.Context, _ time.Duration, q *index.Query) (found SearchResult, err error) {
 	low, _ := strconv.ParseInt(q.Name, 10, 64)
-	high, _ := strconv.ParseInt(q.ShardOf, 10, 64)
+	high, _ := strconv.ParseInt(string(q.Args), 10, 64)
 	for _, shard := range s.shards {
 		for i, _ := slices.BinarySearch(shard, low); i < len(shard) && shard[i] <= high && !found.TooMany; i++ {
 			match := index.Match{Subject: strconv.FormatInt(shard[i], 10) + "-7", Score: float64(shard[i])}
@@ -51,7 +51,7 @@ func (s *numberStore) SearchWithin(_ context.Context, _ time.Duration, q *index.
 // sweep returns at least the n lowest numbers, using queries with the given limit.
 func (s *numberStore) sweep(ctx context.Context, limit, n int) (got []int64, err error) {
 	query := func(low, high int64) *index.Query {
-		return &index.Query{Limit: limit, Name: strconv.FormatInt(low, 10), ShardOf: strconv.FormatInt(high, 10)}
+		return &index.Query{Limit: limit, Name: strconv.FormatInt(low, 10), Args: strconv.AppendInt(nil, high, 10)}
 	}
 	err = Sweep(ctx, s, 0, 0, 1<<50, query, func(found []index.Match, _ int64) bool {
 		from := len(got)

@@ -184,6 +184,15 @@ func onlyFiled(q *index.Query, to string) *index.Query {
 	return q
 }
 
+// SlotOf returns the Query.Slots of a search in a subject's shard, or in all shards if the subject is empty.
+func SlotOf(subject record.Subject) *index.SlotRange {
+	if subject == "" {
+		return nil
+	}
+	slot := uint16(subject.Slot())
+	return &index.SlotRange{Low: slot, High: slot}
+}
+
 func makeBlocks(person, user, from, to string, limit int, args []byte) *index.Query {
 	within := index.Criterion{Fields: []index.Field{fieldTime}, Op: index.Range, Values: []string{from, to}}
 	now, before := []index.Criterion{within}, []index.Criterion{within}
@@ -196,7 +205,8 @@ func makeBlocks(person, user, from, to string, limit int, args []byte) *index.Qu
 		before = append(before, index.Criterion{Fields: []index.Field{fieldUser}, Op: index.Equal, Values: []string{user}})
 	}
 	q := &index.Query{
-		Profile: profile(), ShardOf: person, Limit: limit, MaxPostings: scanFactor * limit, Name: QueryBlocks, Args: args, Any: [][]index.Criterion{now},
+		Profile: profile(), Slots: SlotOf(record.Subject(person)), Limit: limit, MaxPostings: scanFactor * limit,
+		Name: QueryBlocks, Args: args, Any: [][]index.Criterion{now},
 		Check: func(d index.Document) (index.Match, bool) {
 			return index.Match{Subject: d.First(fieldTime) + separator + d.First(fieldBlock), Score: 1}, true
 		},

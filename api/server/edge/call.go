@@ -10,6 +10,7 @@ import (
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
+	"vertebra/api/server/backend"
 	"vertebra/cluster"
 	"vertebra/index"
 	"vertebra/storage/record"
@@ -58,11 +59,21 @@ func (c *call) PartID(part int, body []byte) record.RequestID {
 // Path implements service.Request.
 func (c *call) Path() string { return c.path }
 
-// Search implements service.Call.
+// Search implements service.Call. The response gets the positions of the shards in which matches are read. Those of all
+// that were searched would make its header grow with the cluster.
 func (c *call) Search(ctx context.Context, q *index.Query) (service.SearchResult, error) {
 	found, err := c.edge.cluster.Search(ctx, q, c.freshness)
 	if err == nil && !found.TooMany {
-		c.observe(found.Position, found.Age)
+		c.observe(cluster.Position{}, found.Age)
+	}
+	open := found.View
+	found.View = func(ctx context.Context, subject record.Subject) (backend.View, error) {
+		view, err := open(ctx, subject)
+		if err != nil {
+			return nil, err
+		}
+		c.observe(view.Position(), 0)
+		return view, nil
 	}
 	found.TooMany = found.TooMany || errors.Is(err, cluster.ErrTooBroad)
 	return searchResult(found), err

@@ -248,6 +248,8 @@ type call struct {
 	// If set, behalf is the organisation that is included in request IDs.
 	behalf    string
 	freshness cluster.Freshness
+	// observing guards position and age while the handler runs, because it may read in parallel.
+	observing sync.Mutex
 	// position covers everything that was read or written, and is sent with the response.
 	position cluster.Position
 	// age tracks the oldest data read, for the Age header.
@@ -407,6 +409,8 @@ func (c *call) reply(a fhir.Response) *httpbody.HttpBody {
 
 // observe records the position and age of a view for the response headers.
 func (c *call) observe(position cluster.Position, age time.Duration) {
+	c.observing.Lock()
+	defer c.observing.Unlock()
 	if c.position.IsZero() {
 		c.position = position
 	} else {

@@ -3,7 +3,6 @@ package edge
 import (
 	"context"
 	"errors"
-	"sync"
 	"time"
 
 	"vertebra/api/fhir"
@@ -20,15 +19,12 @@ import (
 // store implements service.Store.
 type store struct {
 	edge *Edge
-	// If set, call is the request whose position the store advances. mu guards that position.
+	// If set, call is the request whose position the store advances.
 	call *call
-	mu   sync.Mutex
 }
 
 func (s *store) observe(p cluster.Position) {
 	if s.call != nil {
-		s.mu.Lock()
-		defer s.mu.Unlock()
 		s.call.observe(p, 0)
 	}
 }

@@ -206,7 +206,7 @@ func (n *creation) updateClaims(ctx context.Context, keys []record.Key, fn txn.F
 // unique returns an error if the patient may already exist. The search is always linearizable.
 func (n *creation) unique(ctx context.Context, claim Claim) error {
 	query := n.newcomer.DuplicateQuery()
-	found, err := n.env.Store.Search(ctx, &query)
+	found, err := n.env.Store.Search(prefetch.With(ctx, readHint), &query)
 	switch {
 	case err != nil:
 		return err

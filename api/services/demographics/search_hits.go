@@ -15,6 +15,7 @@ import (
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/index"
 	"vertebra/storage/record"
+	"vertebra/storage/record/prefetch"
 )
 
 // searchReads limits a search's concurrent reads from other nodes.
@@ -52,7 +53,7 @@ func (s *server) SearchPatients(ctx context.Context, r *vertebrav1.SearchPatient
 // contact detail that has ended.
 func (s *server) find(ctx context.Context, c service.Call, search Search) ([]Hit, error) {
 	query := search.Query()
-	found, err := c.Search(ctx, &query)
+	found, err := c.Search(prefetch.With(ctx, readHint), &query)
 	if found.TooMany { // a search that is too broad to run also has an error
 		return nil, search.tooMany()
 	}

@@ -171,11 +171,12 @@ func (s *producer) inventoryPage(ctx context.Context, c service.Call, v inventor
 		return fhir.Response{}, err
 	}
 	from := decodeCursor(sealed)
-	found, next, err := v.search(ctx, s.env.Store, from)
+	hinted := prefetch.With(ctx, v.filter.wanted().hint(people.FormerIdentityKey("")))
+	found, next, err := v.search(hinted, s.env.Store, from)
 	if err != nil {
 		return fhir.Response{}, err
 	}
-	page, full, err := v.read(ctx, found, from)
+	page, full, err := v.read(hinted, found, from)
 	if err != nil {
 		return fhir.Response{}, err
 	}
@@ -248,7 +249,6 @@ func (v inventory) read(ctx context.Context, found service.SearchResult, from in
 		return cmp.Or(cmp.Compare(a.point, b.point), cmp.Compare(a.person, b.person))
 	})
 
-	ctx = prefetch.With(ctx, v.filter.wanted().hint(people.FormerIdentityKey("")))
 	atOnce, size := 1, 0
 	if found.Remote {
 		atOnce = remoteReads

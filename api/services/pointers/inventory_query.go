@@ -14,8 +14,8 @@ import (
 )
 
 // Each patient has a point, which is spread evenly, and depends only on the NHS number. A pointer has one posting, whose
-// value is its producer and its patient's point. A range of points is therefore one short scan in each shard, and means
-// the same after a split or a merge of shards.
+// value is its producer and its patient's point. A range of points is therefore one short scan in the shards of its slots,
+// and means the same after a split or a merge of shards.
 
 const (
 	// slotPoints is the number of points in each slot, and points that of all of them.
@@ -67,7 +67,8 @@ func (a inventoryArgs) query() *index.Query {
 	places := []string{inventoryPlace(a.Producer, a.First), inventoryPlace(a.Producer, a.Last)}
 	q := &index.Query{
 		Profile: documentProfile, Limit: a.Limit, Name: inventoryQuery, Args: encoded,
-		Any: [][]index.Criterion{{{Fields: []index.Field{fieldPlace}, Op: index.Range, Values: places}}},
+		Slots: &index.SlotRange{Low: uint16(a.First / slotPoints), High: uint16(a.Last / slotPoints)},
+		Any:   [][]index.Criterion{{{Fields: []index.Field{fieldPlace}, Op: index.Range, Values: places}}},
 		Check: func(d index.Document) (index.Match, bool) {
 			match := index.Match{Subject: strings.Clone(d.First(fieldPatient)), Score: 1}
 			return match, slices.Contains(a.Types, d.First(fieldType))

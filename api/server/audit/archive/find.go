@@ -212,7 +212,7 @@ func (a *Archive) storedWithin(
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	query := q.BlockSearch(from, to, maxSearchBlocks)
-	query.ShardOf = string(home)
+	query.Slots = audit.SlotOf(home)
 	found, err := a.Cluster.Search(ctx, query, cluster.Freshness{})
 	if err == nil && found.TooMany {
 		err = cluster.ErrTooBroad

@@ -143,7 +143,7 @@ func finder(ctx context.Context, over backend.Cluster, home record.Subject,
 	search func(from, to time.Time, limit int) *index.Query) audit.Finder {
 	return func(from, to time.Time, limit int) ([]audit.FoundBlock, bool, error) {
 		q := search(from, to, limit)
-		q.ShardOf = string(home)
+		q.Slots = audit.SlotOf(home)
 		found, err := over.Search(ctx, q, cluster.Freshness{})
 		if errors.Is(err, cluster.ErrTooBroad) {
 			return nil, false, nil
