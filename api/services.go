@@ -9,6 +9,7 @@ import (
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/api/server/audit"
 	"vertebra/api/server/backend"
 	"vertebra/api/server/delivery"
@@ -52,6 +53,7 @@ import (
 	"vertebra/api/services/submissions"
 	"vertebra/api/services/summaries"
 	"vertebra/cluster"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -195,6 +197,19 @@ func demographicsUnrouted(_ context.Context, _ *edge.Exchange, rest string) erro
 	return &edge.UnsupportedPathError{Path: rest}
 }
 
+// deleteLists deletes an application's lists of patients, and reports whether it had any. While an upgrade is held, it
+// leaves them as the previous release does, because an application must be removable at any time.
+func (e *Edge) deleteLists(ctx context.Context, application string) (had bool, err error) {
+	if !e.cluster.Supports(versions.Release11) {
+		return false, nil
+	}
+	err = backend.Update(ctx, e.cluster, systems.ListsKey(application).Subject, func(tx *txn.Tx) (err error) {
+		had, err = systems.DeleteAllLists(tx, application)
+		return err
+	})
+	return had, err
+}
+
 // OperatorCalls returns the admin endpoints of the services and the server.
 func (e *Edge) OperatorCalls() (all []service.AdminCall) {
 	for _, s := range e.services {
@@ -202,7 +217,7 @@ func (e *Edge) OperatorCalls() (all []service.AdminCall) {
 	}
 	signs, _ := e.config.Audit.(*audit.Log)
 	return slices.Concat(all,
-		registry.Registry{Cluster: e.cluster, Systems: systemsRegister()}.Operate(),
+		registry.Registry{Cluster: e.cluster, Systems: systemsRegister(), DeleteOwned: e.deleteLists}.Operate(),
 		tokens.EndSessions(e.cluster),
 		e.accesses.Operate(signs),
 		edge.LimitAdminCalls(e.Edge),

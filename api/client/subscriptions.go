@@ -6,6 +6,7 @@ import (
 	"errors"
 	"iter"
 	"net/http"
+	"strings"
 )
 
 const (
@@ -38,6 +39,12 @@ func (c *Client) AddToList(ctx context.Context, list, nhsNumber string, opts ...
 // RemoveFromList removes a patient from a list, under all of their NHS numbers.
 func (c *Client) RemoveFromList(ctx context.Context, list, nhsNumber string, opts ...Option) (*Response, error) {
 	return c.doMembership(ctx, http.MethodDelete, list, nhsNumber, opts)
+}
+
+// DeleteList deletes one of the application's lists, if it exists. A new list of that name starts empty.
+func (c *Client) DeleteList(ctx context.Context, list string, opts ...Option) (*Response, error) {
+	path := strings.TrimSuffix(listsPath, "/")
+	return c.doItem(ctx, list, Request{Method: http.MethodDelete, Path: path, Idempotent: true}, opts)
 }
 
 // IsOnList reports whether a list has any of a patient's NHS numbers.

@@ -295,6 +295,7 @@ func disclosureRequests() map[string]func(*disclosureRig) disclosureRequest {
 			w.ask("", "application", "HTTP", sending("PUT", mns+"/lists/ward/NUMBER", saying(""))(w))
 			return "ward"
 		}, getRequest(mns+"/lists/ID!/NUMBER")),
+		"EventSignals/DeleteList":     sending("DELETE", mns+"/lists/other", saying("")),
 		"EventSignals/RemoveFromList": sending("DELETE", mns+"/lists/other/NUMBER", saying("")),
 		"EventSignals/PublishSignal": sending("POST", mns+"/events", func(*disclosureRig) string {
 			return `{"specversion":"1.0","id":"` + uuid.NewString() + `","source":"https://fhir.nhs.uk/Id/nhsSpineASID/477121000324","type":"gpreg-x-1","time":"2026-06-01T13:00:00Z","subject":"NUMBER"}`

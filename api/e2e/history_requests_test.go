@@ -25,6 +25,7 @@ var withoutHistory = map[string]string{
 	"ListSignals":           "likewise", "ReadSignals": "likewise", "ReplaceSignals": "likewise",
 	"UnsubscribeSignals": "likewise", "ListEventTypes": "likewise",
 	"AddToList": "a membership has no history", "CheckList": "likewise", "RemoveFromList": "likewise",
+	"DeleteList": "likewise",
 }
 
 // historyRequest is a request whose answer does not depend on the past that historyRig.newPatient stores.

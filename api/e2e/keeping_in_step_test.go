@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http/httptest"
+	"net/url"
 	"slices"
 	"strings"
 	"testing"
@@ -12,9 +13,12 @@ import (
 	"github.com/google/uuid"
 	"github.com/tidwall/gjson"
 
+	"vertebra/api/framework/access"
 	"vertebra/api/services/mailboxes"
+	"vertebra/cluster"
 	"vertebra/cluster/clustertest"
 	"vertebra/cluster/placement"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -180,12 +184,74 @@ func TestListsOfPatients(t *testing.T) {
 			f.list("PUT", fmt.Sprint("list-", i), c.number, 204)
 		}
 		s.expect(f.send("PUT", "/lists/another/"+a.number, ""), 422, "issue.0.code", "too-costly")
-		other.list("PUT", "ward", c.number, 422)
+		other.list("PUT", "ward", c.number, 204)
+		f.expect(f.send("DELETE", "/lists/list-0", ""), 204)
+		f.list("PUT", "another", a.number, 204)
 
 		f.list("PUT", "ward", b.number, 204)
 		s.mustErase(b.number)
 		f.list("PUT", "ward", b.number, 204)
 		f.list("GET", "ward", b.number, 404)
+	})
+}
+
+func TestDeletedListHasNoMembers(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		s := newIdentitySpine(t)
+		f, other := s.follower("app:mns", "B86016A"), s.follower("app:mns2", "B86016B")
+		a, b := someoneAt(1), someoneAt(2)
+		s.load(a.plain(), b.plain())
+		for _, each := range []follower{f, other} {
+			each.subscribe(201, recordSignal+" AND list='ward'")
+			each.list("PUT", "ward", a.number, 204)
+		}
+		f.list("PUT", "clinic", a.number, 204)
+		f.expect(f.send("DELETE", "/lists/no_name", ""), 400)
+		f.list("DELETE", "clinic", "", 400) // a missing number must not delete the list
+		for range 2 {
+			f.expect(f.send("DELETE", "/lists/ward", ""), 204)
+		}
+		f.list("GET", "ward", a.number, 404)
+		f.list("GET", "clinic", a.number, 204)
+
+		// The subscription uses a new list of that name.
+		f.list("PUT", "ward", b.number, 204)
+		f.list("GET", "ward", a.number, 404)
+		s.moveHouse(&a, "LS1 6AE")
+		s.moveHouse(&b, "LS1 6AE")
+		f.expectSignals("subject", b.number)
+		other.expectSignals("subject", a.number)
+		f.list("PUT", "ward", a.number, 204)
+		s.moveHouse(&a, "LS2 7UE")
+		f.expectSignals("subject", a.number)
+
+		// A later application of the same name inherits no members, and the next addition removes the stale ones.
+		caller, _ := access.PersonaCaller(f.persona)
+		s.expect(s.admin("DELETE", "applications?apiKey="+url.QueryEscape(caller.Application)), 200)
+		f.list("GET", "ward", a.number, 404)
+		other.list("PUT", "clinic", a.number, 204)
+		view, err := s.View(t.Context(), record.Subject(a.number), cluster.Freshness{})
+		clustertest.NoError(t, err)
+		defer view.Close()
+		stored := 0
+		for range view.Scan(record.Subject(a.number), record.PatientLists) {
+			stored++
+		}
+		if stored != 2 {
+			t.Errorf("%d memberships are stored, want the other application's two", stored)
+		}
+	})
+}
+
+func TestListIsNotDeletedBesideThePreviousRelease(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		s := newSpines(t, 1, func(c *cluster.Config) { c.MaxVersion = versions.Oldest })[0]
+		f := follower{spine: s, persona: "app:mns"}
+		f.list("PUT", "ward", nth(1), 204)
+		f.expect(f.send("DELETE", "/lists/ward", ""), 503)
+		caller, _ := access.PersonaCaller(f.persona)
+		s.admin("DELETE", "applications?apiKey="+url.QueryEscape(caller.Application))
+		f.list("GET", "ward", nth(1), 204)
 	})
 }
 

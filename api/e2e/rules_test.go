@@ -233,6 +233,7 @@ func samples() []sample {
 		{"events", "AddToList", "PUT", mns + "/lists/ward/" + self, "", "WAP", "mns:subscribe", "", "", ""},
 		{"events", "CheckList", "GET", mns + "/lists/ward/" + self, "", "WAP", "mns:subscribe", "", "", ""},
 		{"events", "RemoveFromList", "DELETE", mns + "/lists/ward/" + self, "", "WAP", "mns:subscribe", "", "", ""},
+		{"events", "DeleteList", "DELETE", mns + "/lists/ward", "", "WAP", "mns:subscribe", "", "", ""},
 		{"events", "UnsubscribeSignals", "DELETE", mns + "/subscriptions" + anID, "", "WAP", "mns:subscribe", "", "", ""},
 		{"events", "PublishSignal", "POST", mns + "/events", `{"specversion":"1.0","id":"1","source":"urn:x","type":"gpreg-x-1","time":"2026-11-20T12:00:00Z"}`, "WAP", "events:create:gpreg-x-1 events:create:gpreg-*", "",
 			"Content-Type: application/cloudevents+json", ""},

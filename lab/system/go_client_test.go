@@ -231,6 +231,7 @@ func (s lossySandbox) checkSubscriptions(t *testing.T) {
 	}, client.WithHeader("Content-Type", "application/cloudevents+json"))).must(t)
 	inbox := c.Mailbox("X26ABC1", "password", "TestKey").Inbox(ctx, "GP")
 	awaitLong(t, "the signal arrives", func() bool { return len(collectItems(inbox).must(t)) > 0 })
+	resultOf(c.DeleteList(ctx, "caseload")).must(t)
 	resultOf(c.Unsubscribe(ctx, id)).must(t)
 	expectItems(t, 0, c.Subscriptions(ctx))
 }

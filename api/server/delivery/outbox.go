@@ -56,6 +56,7 @@ func NewOutbox(post service.Mailboxes, notify ...NotifyFunc) *Outbox {
 		post:      post,
 		book: events.Registry{
 			Index: events.NewIndex(), Areas: events.NewAreas(), Stages: &events.StageCache{}, Closures: &directory.Closures{},
+			DeletedLists: &events.DeletedLists{},
 		},
 		log:       slog.New(slog.DiscardHandler),
 		systems:   &systemsMirror{Authorities: events.NewAuthorities()},
@@ -85,6 +86,7 @@ func (o *Outbox) Followers() map[record.Table]cluster.TableCache {
 		record.Subscriptions: o.book.Index,
 		record.Areas:         o.book.Areas,
 		record.EventStages:   o.book.Stages,
+		record.PatientLists:  o.book.DeletedLists,
 		record.Systems:       o.systems,
 		record.Mailboxes:     o.mailboxes,
 

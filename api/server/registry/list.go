@@ -52,8 +52,8 @@ func readAll[T any](ctx context.Context, r Registry, table record.Table, into *[
 	return err
 }
 
-// removeApplication removes an application with its pointer permissions and its override, which a later one of its name
-// must not inherit. Those go first, so that a call that was cut short can be repeated.
+// removeApplication removes an application with its pointer permissions, its override and its lists of patients, which a
+// later one of its name must not inherit. Those go first, so that a call that was cut short can be repeated.
 func (r Registry) removeApplication(ctx context.Context, query url.Values, _ io.Reader) (any, error) {
 	apiKey := query.Get("apiKey")
 	service.AdminAudit(ctx).SetTarget(apiKey)
@@ -80,8 +80,15 @@ func (r Registry) removeApplication(ctx context.Context, query url.Values, _ io.
 	} else if !errors.Is(err, service.ErrNoneOfThatName) {
 		return nil, err
 	}
+	if r.DeleteOwned != nil {
+		owned, err := r.DeleteOwned(ctx, apiKey)
+		if err != nil {
+			return nil, err
+		}
+		permitted = permitted || owned
+	}
 	err = r.drop(ctx, ApplicationKey(apiKey))
-	if permitted && errors.Is(err, service.ErrNoneOfThatName) { // an application behind a gateway has permissions alone
+	if permitted && errors.Is(err, service.ErrNoneOfThatName) { // an application behind a gateway is not registered
 		err = nil
 	}
 	return struct{}{}, err

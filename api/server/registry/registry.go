@@ -20,6 +20,9 @@ type Registry struct {
 	Cluster backend.Cluster
 	// Systems is required only for changing organisations.
 	Systems Systems
+	// If set, DeleteOwned deletes what the services keep for an application that is being removed, and reports whether
+	// there was anything.
+	DeleteOwned func(ctx context.Context, apiKey string) (bool, error)
 }
 
 // followAge is the maximum staleness of a registration read from the local replica of the control group.

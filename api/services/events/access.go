@@ -7,7 +7,7 @@ var accessPolicy = access.Policy{
 	deferredRule("CreateSubscription"), deferredRule("ReadSubscription"), deferredRule("DeleteSubscription"), deferredRule("PublishMessage"), deferredRule("PublishSignal"),
 	{Operation: "ListEventTypes", Worker: access.Open, Application: access.Open, Privileged: access.Open},
 	subscriber("SubscribeSignals"), subscriber("ListSignals"), subscriber("ReadSignals"), subscriber("ReplaceSignals"), subscriber("UnsubscribeSignals"),
-	subscriber("AddToList"), subscriber("RemoveFromList"), subscriber("CheckList"),
+	subscriber("AddToList"), subscriber("RemoveFromList"), subscriber("CheckList"), subscriber("DeleteList"),
 }
 
 func deferredRule(operation string) access.Rule {

@@ -3,9 +3,9 @@ package events
 import (
 	"crypto/sha256"
 	"encoding/base64"
-	"fmt"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"vertebra/api/fhir"
@@ -14,14 +14,17 @@ import (
 	"vertebra/storage/record"
 )
 
-// A list separates the patients that an application follows from its subscriptions. A membership is an empty record under
+// A list separates the patients that an application follows from its subscriptions. A membership is a small record under
 // the NHS number that was added, so no node keeps any in memory, and it stays with that number after an unmerge.
+// It becomes stale when its list is deleted; see ownedLists.
 
 const (
 	// listAttribute is the attribute of the condition that names a list, and byList the rule of its indexKey.
 	listAttribute, byList = "list", "list"
-	// maxLists limits the lists of one application, and those that one NHS number is on.
-	maxLists = 100
+	// listNameAdvice is the error text for an invalid name.
+	listNameAdvice = "Please provide a name of 1 to 40 letters, digits and hyphens"
+	// maxRemoved limits the stale memberships that one transaction deletes.
+	maxRemoved = 100
 )
 
 var listName = regexp.MustCompile(`^[A-Za-z0-9-]{1,40}$`)
@@ -39,73 +42,53 @@ func (f Filter) list() string {
 	return ""
 }
 
-// listID identifies an application's list. It starts with a hash, because an application's ID can be long.
-func listID(application, name string) string {
+// ownerID identifies an application in the IDs of its lists. It is a hash, because an application's ID can be long.
+func ownerID(application string) string {
 	sum := sha256.Sum256([]byte(application))
-	return base64.RawURLEncoding.EncodeToString(sum[:12]) + "/" + name
+	return base64.RawURLEncoding.EncodeToString(sum[:12])
 }
+
+// listID identifies an application's list, in any generation.
+func listID(application, name string) string { return ownerID(application) + "/" + name }
 
 // Membership names an NHS number on an application's list.
 type Membership struct {
-	Number            fhir.Number
-	application, name string
+	Number fhir.Number
+	List   PatientList
+	// Generation is the generation of the list that Add stores.
+	Generation uint64
+	// If set, Deleted lets Add remove the number's memberships of deleted lists.
+	Deleted *DeletedLists
 }
 
-// ParseMembership parses the path of a request about a list.
+// ParseMembership parses the path of a request about a patient on a list.
 func ParseMembership(application, name, number string) (Membership, error) {
 	n, isNumber := fhir.ParseNumber(number)
 	var f faults
-	f.check(IsListName(name), "name", "Please provide a name of 1 to 40 letters, digits and hyphens")
+	f.check(IsListName(name), "name", listNameAdvice)
 	f.check(isNumber, "nhsNumber", "Please provide a valid NHS number")
-	return Membership{n, application, name}, f.err()
+	return Membership{Number: n, List: PatientList{application, name}}, f.err()
 }
 
 // Key returns the key of the membership under one of the patient's numbers.
 func (m Membership) Key(under fhir.Number) record.Key {
-	return record.Key{Subject: record.Subject(under), Table: record.PatientLists, Rest: listID(m.application, m.name)}
+	id := listID(m.List.application, m.List.name)
+	return record.Key{Subject: record.Subject(under), Table: record.PatientLists, Rest: id}
 }
 
-// listNames holds the names of each application's lists, in the control group.
-var listNames = txn.Table[[]string]{ID: record.PatientLists}
-
-// NamesKey returns the key of the names of the application's lists.
-func (m Membership) NamesKey() record.Key {
-	return listNames.Key(ownerSubject("lists", m.application), "")
-}
-
-// ListExists reports whether the application has the list. r must be a view of NamesKey.
-func (m Membership) ListExists(r record.Reader) (bool, error) {
-	names, _, err := listNames.Get(r, m.NamesKey())
-	return slices.Contains(names, m.name), err
-}
-
-// CreateList adds the list to those of the application, unless it exists.
-func (m Membership) CreateList(tx *txn.Tx) error {
-	names, _, err := listNames.Get(tx, m.NamesKey())
-	switch {
-	case err != nil:
-		return err
-	case slices.Contains(names, m.name):
-		return nil
-	case len(names) >= maxLists:
-		return tooManyLists("An application may have")
-	}
-	listNames.Put(tx, m.NamesKey(), append(names, m.name))
-	return nil
-}
-
-// tooManyLists returns the error for either limit. The national API has no lists, so its body is an OperationOutcome.
-func tooManyLists(who string) error {
-	issue := fhir.Object("severity", "error", "code", "too-costly", "diagnostics", fmt.Sprintf("%s at most %d lists", who, maxLists))
-	return &SignalError{Status: 422, body: fhir.Object("resourceType", "OperationOutcome", "issue", fhir.Array(issue))}
+// Stored reports whether the membership is stored under a number, and for which generation of the list.
+func (m Membership) Stored(r record.Reader, under fhir.Number) (generation uint64, found bool, _ error) {
+	rec, found, err := r.Get(m.Key(under))
+	return generationOf(rec), found, err
 }
 
 // Add stores the membership, unless it exists. It stores nothing about an erased person.
-//
-// Harmless: the requests that are in flight together may exceed the limit.
 func (m Membership) Add(tx *txn.Tx) error {
-	key := m.Key(m.Number)
-	if tx.Version(key) != 0 {
+	stored, found, err := m.Stored(tx, m.Number)
+	if err != nil {
+		return err
+	}
+	if found && stored >= m.Generation { // a request that a deletion has overtaken must not undo a later one
 		return nil
 	}
 	erased, err := people.IsErased(tx, m.Number)
@@ -115,14 +98,27 @@ func (m Membership) Add(tx *txn.Tx) error {
 	if erased {
 		return nil
 	}
-	lists, err := listsOf(tx.Untracked(), key.Subject)
+	w := record.Write{Key: m.Key(m.Number)}
+	if m.Generation > 0 {
+		w.Body = strconv.AppendUint(nil, m.Generation, 10)
+	}
+	tx.Put(w)
+	return m.removeStale(tx, w.Key)
+}
+
+// removeStale deletes up to maxRemoved memberships of deleted lists, whichever applications had them. It leaves added
+// alone.
+//
+// Later pass: the next addition removes what this one misses.
+func (m Membership) removeStale(tx *txn.Tx, added record.Key) error {
+	all, err := membershipsOf(tx.Untracked(), added.Subject)
 	if err != nil {
 		return err
 	}
-	if len(lists) >= maxLists {
-		return tooManyLists("A patient may be on")
+	stale := slices.DeleteFunc(all, func(s storedMembership) bool { return s.list == added.Rest || !m.Deleted.has(s) })
+	for _, s := range stale[:min(len(stale), maxRemoved)] {
+		tx.Delete(record.Key{Subject: added.Subject, Table: added.Table, Rest: s.list})
 	}
-	tx.Put(record.Write{Key: key})
 	return nil
 }
 
@@ -134,13 +130,28 @@ func (m Membership) Remove(tx *txn.Tx) error {
 	return nil
 }
 
-// listsOf returns the IDs of the lists that an NHS number is on.
-func listsOf(r record.Reader, number record.Subject) (ids []string, _ error) {
+// storedMembership is a membership of the list with an ID and a generation, which may have been deleted.
+type storedMembership struct {
+	list       string
+	generation uint64
+}
+
+// generationOf decodes a membership, whose body is empty for generation 0.
+func generationOf(rec record.Record) uint64 {
+	if len(rec.Body) == 0 {
+		return 0
+	}
+	generation, _ := strconv.ParseUint(string(rec.Body), 10, 64) // Add has formatted it
+	return generation
+}
+
+// membershipsOf returns the memberships that are stored under an NHS number.
+func membershipsOf(r record.Reader, number record.Subject) (all []storedMembership, _ error) {
 	for rec, err := range r.Scan(number, record.PatientLists) {
 		if err != nil {
 			return nil, err
 		}
-		ids = append(ids, strings.Clone(rec.Key.Rest))
+		all = append(all, storedMembership{strings.Clone(rec.Key.Rest), generationOf(rec)})
 	}
-	return ids, nil
+	return all, nil
 }

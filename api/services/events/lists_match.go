@@ -102,11 +102,16 @@ func (b *Registry) visit(r record.Reader, t tour, e CloudEvent, eventID string) 
 
 // matchLists returns the notifications for the lists that have a number, and have not matched yet.
 func (b *Registry) matchLists(r record.Reader, t *tour, n fhir.Number, e CloudEvent) (notices []Notice, _ error) {
-	lists, err := listsOf(r, record.Subject(n))
+	memberships, err := membershipsOf(r, record.Subject(n))
 	if err != nil {
 		return nil, err
 	}
-	lists = slices.DeleteFunc(lists, func(id string) bool { return slices.Contains(t.Matched, id) })
+	var lists []string
+	for _, m := range memberships {
+		if !b.DeletedLists.has(m) && !slices.Contains(t.Matched, m.list) {
+			lists = append(lists, m.list)
+		}
+	}
 	values := func(by string) []string {
 		if by != byList {
 			return nil

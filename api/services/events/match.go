@@ -19,6 +19,8 @@ type Registry struct {
 	Index  *Index
 	Areas  *Areas
 	Stages *StageCache
+	// If set, DeletedLists keeps stale memberships from matching.
+	DeletedLists *DeletedLists
 	// If set, Closures gives the patients of a closed practice to its successor.
 	Closures *directory.Closures
 	// BaseURL is the cluster's base URL, such as https://spine.example.

@@ -189,7 +189,7 @@ func remove(ctx context.Context, o *adminapi.Operator, of nameKind, name string)
 }
 
 func removeApplicationCommand(o *adminapi.Operator) *cobra.Command {
-	const short = "Remove an application with its keys and pointer permissions, and end its tokens"
+	const short = "Remove an application with its keys, pointer permissions and lists, and end its tokens"
 	return cli.Command("remove API-KEY", short, cobra.ExactArgs(1), func(ctx context.Context, args []string) error {
 		var client access.Client
 		// The removal reports any error that matters. An application behind a gateway has no registration.

@@ -307,6 +307,51 @@ func (x *ListMemberRequest) GetNhsNumber() string {
 	return ""
 }
 
+type DeleteListRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The list's name.
+	Name          string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeleteListRequest) Reset() {
+	*x = DeleteListRequest{}
+	mi := &file_vertebra_v1_events_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeleteListRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeleteListRequest) ProtoMessage() {}
+
+func (x *DeleteListRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_vertebra_v1_events_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeleteListRequest.ProtoReflect.Descriptor instead.
+func (*DeleteListRequest) Descriptor() ([]byte, []int) {
+	return file_vertebra_v1_events_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *DeleteListRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
 type ListEventTypesRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -315,7 +360,7 @@ type ListEventTypesRequest struct {
 
 func (x *ListEventTypesRequest) Reset() {
 	*x = ListEventTypesRequest{}
-	mi := &file_vertebra_v1_events_proto_msgTypes[6]
+	mi := &file_vertebra_v1_events_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -327,7 +372,7 @@ func (x *ListEventTypesRequest) String() string {
 func (*ListEventTypesRequest) ProtoMessage() {}
 
 func (x *ListEventTypesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_vertebra_v1_events_proto_msgTypes[6]
+	mi := &file_vertebra_v1_events_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -340,7 +385,7 @@ func (x *ListEventTypesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListEventTypesRequest.ProtoReflect.Descriptor instead.
 func (*ListEventTypesRequest) Descriptor() ([]byte, []int) {
-	return file_vertebra_v1_events_proto_rawDescGZIP(), []int{6}
+	return file_vertebra_v1_events_proto_rawDescGZIP(), []int{7}
 }
 
 type ReplaceSignalsRequest struct {
@@ -353,7 +398,7 @@ type ReplaceSignalsRequest struct {
 
 func (x *ReplaceSignalsRequest) Reset() {
 	*x = ReplaceSignalsRequest{}
-	mi := &file_vertebra_v1_events_proto_msgTypes[7]
+	mi := &file_vertebra_v1_events_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -365,7 +410,7 @@ func (x *ReplaceSignalsRequest) String() string {
 func (*ReplaceSignalsRequest) ProtoMessage() {}
 
 func (x *ReplaceSignalsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_vertebra_v1_events_proto_msgTypes[7]
+	mi := &file_vertebra_v1_events_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -378,7 +423,7 @@ func (x *ReplaceSignalsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceSignalsRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceSignalsRequest) Descriptor() ([]byte, []int) {
-	return file_vertebra_v1_events_proto_rawDescGZIP(), []int{7}
+	return file_vertebra_v1_events_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ReplaceSignalsRequest) GetId() string {
@@ -404,7 +449,7 @@ type PublishSignalRequest struct {
 
 func (x *PublishSignalRequest) Reset() {
 	*x = PublishSignalRequest{}
-	mi := &file_vertebra_v1_events_proto_msgTypes[8]
+	mi := &file_vertebra_v1_events_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -416,7 +461,7 @@ func (x *PublishSignalRequest) String() string {
 func (*PublishSignalRequest) ProtoMessage() {}
 
 func (x *PublishSignalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_vertebra_v1_events_proto_msgTypes[8]
+	mi := &file_vertebra_v1_events_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -429,7 +474,7 @@ func (x *PublishSignalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishSignalRequest.ProtoReflect.Descriptor instead.
 func (*PublishSignalRequest) Descriptor() ([]byte, []int) {
-	return file_vertebra_v1_events_proto_rawDescGZIP(), []int{8}
+	return file_vertebra_v1_events_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *PublishSignalRequest) GetBody() *httpbody.HttpBody {
@@ -459,7 +504,9 @@ const file_vertebra_v1_events_proto_rawDesc = "" +
 	"\x11ListMemberRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
-	"nhs_number\x18\x02 \x01(\tR\tnhsNumber\"\x17\n" +
+	"nhs_number\x18\x02 \x01(\tR\tnhsNumber\"'\n" +
+	"\x11DeleteListRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"\x17\n" +
 	"\x15ListEventTypesRequest\"Q\n" +
 	"\x15ReplaceSignalsRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12(\n" +
@@ -470,8 +517,7 @@ const file_vertebra_v1_events_proto_rawDesc = "" +
 	"\x12CreateSubscription\x12&.vertebra.v1.CreateSubscriptionRequest\x1a\x14.google.api.HttpBody\"%\x82\xd3\xe4\x93\x02\x1f:\x04body\"\x17/nems/STU3/Subscription\x12p\n" +
 	"\x10ReadSubscription\x12 .vertebra.v1.SubscriptionRequest\x1a\x14.google.api.HttpBody\"$\x82\xd3\xe4\x93\x02\x1e\x12\x1c/nems/STU3/Subscription/{id}\x12r\n" +
 	"\x12DeleteSubscription\x12 .vertebra.v1.SubscriptionRequest\x1a\x14.google.api.HttpBody\"$\x82\xd3\xe4\x93\x02\x1e*\x1c/nems/STU3/Subscription/{id}\x12~\n" +
-	"\x0ePublishMessage\x12\".vertebra.v1.PublishMessageRequest\x1a\x14.google.api.HttpBody\"2\x82\xd3\xe4\x93\x02,:\x04body\"$/nems/STU3/Events/1/$process-message2\xd2\n" +
-	"\n" +
+	"\x0ePublishMessage\x12\".vertebra.v1.PublishMessageRequest\x1a\x14.google.api.HttpBody\"2\x82\xd3\xe4\x93\x02,:\x04body\"$/nems/STU3/Events/1/$process-message2\xcc\v\n" +
 	"\fEventSignals\x12\x8b\x01\n" +
 	"\x10SubscribeSignals\x12$.vertebra.v1.SubscribeSignalsRequest\x1a\x14.google.api.HttpBody\";\x82\xd3\xe4\x93\x025:\x04body\"-/multicast-notification-service/subscriptions\x12{\n" +
 	"\vListSignals\x12\x1f.vertebra.v1.ListSignalsRequest\x1a\x14.google.api.HttpBody\"5\x82\xd3\xe4\x93\x02/\x12-/multicast-notification-service/subscriptions\x12\x81\x01\n" +
@@ -480,7 +526,9 @@ const file_vertebra_v1_events_proto_rawDesc = "" +
 	"\x12UnsubscribeSignals\x12 .vertebra.v1.SubscriptionRequest\x1a\x14.google.api.HttpBody\":\x82\xd3\xe4\x93\x024*2/multicast-notification-service/subscriptions/{id}\x12\x84\x01\n" +
 	"\tAddToList\x12\x1e.vertebra.v1.ListMemberRequest\x1a\x14.google.api.HttpBody\"A\x82\xd3\xe4\x93\x02;\x1a9/multicast-notification-service/lists/{name}/{nhs_number}\x12\x89\x01\n" +
 	"\x0eRemoveFromList\x12\x1e.vertebra.v1.ListMemberRequest\x1a\x14.google.api.HttpBody\"A\x82\xd3\xe4\x93\x02;*9/multicast-notification-service/lists/{name}/{nhs_number}\x12\x84\x01\n" +
-	"\tCheckList\x12\x1e.vertebra.v1.ListMemberRequest\x1a\x14.google.api.HttpBody\"A\x82\xd3\xe4\x93\x02;\x129/multicast-notification-service/lists/{name}/{nhs_number}\x12\x7f\n" +
+	"\tCheckList\x12\x1e.vertebra.v1.ListMemberRequest\x1a\x14.google.api.HttpBody\"A\x82\xd3\xe4\x93\x02;\x129/multicast-notification-service/lists/{name}/{nhs_number}\x12x\n" +
+	"\n" +
+	"DeleteList\x12\x1e.vertebra.v1.DeleteListRequest\x1a\x14.google.api.HttpBody\"4\x82\xd3\xe4\x93\x02.*,/multicast-notification-service/lists/{name}\x12\x7f\n" +
 	"\x0eListEventTypes\x12\".vertebra.v1.ListEventTypesRequest\x1a\x14.google.api.HttpBody\"3\x82\xd3\xe4\x93\x02-\x12+/multicast-notification-service/event-types\x12~\n" +
 	"\rPublishSignal\x12!.vertebra.v1.PublishSignalRequest\x1a\x14.google.api.HttpBody\"4\x82\xd3\xe4\x93\x02.:\x04body\"&/multicast-notification-service/eventsB+Z)vertebra/api/proto/vertebra/v1;vertebrav1b\x06proto3"
 
@@ -496,7 +544,7 @@ func file_vertebra_v1_events_proto_rawDescGZIP() []byte {
 	return file_vertebra_v1_events_proto_rawDescData
 }
 
-var file_vertebra_v1_events_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_vertebra_v1_events_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_vertebra_v1_events_proto_goTypes = []any{
 	(*CreateSubscriptionRequest)(nil), // 0: vertebra.v1.CreateSubscriptionRequest
 	(*SubscriptionRequest)(nil),       // 1: vertebra.v1.SubscriptionRequest
@@ -504,19 +552,20 @@ var file_vertebra_v1_events_proto_goTypes = []any{
 	(*SubscribeSignalsRequest)(nil),   // 3: vertebra.v1.SubscribeSignalsRequest
 	(*ListSignalsRequest)(nil),        // 4: vertebra.v1.ListSignalsRequest
 	(*ListMemberRequest)(nil),         // 5: vertebra.v1.ListMemberRequest
-	(*ListEventTypesRequest)(nil),     // 6: vertebra.v1.ListEventTypesRequest
-	(*ReplaceSignalsRequest)(nil),     // 7: vertebra.v1.ReplaceSignalsRequest
-	(*PublishSignalRequest)(nil),      // 8: vertebra.v1.PublishSignalRequest
-	(*httpbody.HttpBody)(nil),         // 9: google.api.HttpBody
-	(*Parameter)(nil),                 // 10: vertebra.v1.Parameter
+	(*DeleteListRequest)(nil),         // 6: vertebra.v1.DeleteListRequest
+	(*ListEventTypesRequest)(nil),     // 7: vertebra.v1.ListEventTypesRequest
+	(*ReplaceSignalsRequest)(nil),     // 8: vertebra.v1.ReplaceSignalsRequest
+	(*PublishSignalRequest)(nil),      // 9: vertebra.v1.PublishSignalRequest
+	(*httpbody.HttpBody)(nil),         // 10: google.api.HttpBody
+	(*Parameter)(nil),                 // 11: vertebra.v1.Parameter
 }
 var file_vertebra_v1_events_proto_depIdxs = []int32{
-	9,  // 0: vertebra.v1.CreateSubscriptionRequest.body:type_name -> google.api.HttpBody
-	9,  // 1: vertebra.v1.PublishMessageRequest.body:type_name -> google.api.HttpBody
-	9,  // 2: vertebra.v1.SubscribeSignalsRequest.body:type_name -> google.api.HttpBody
-	10, // 3: vertebra.v1.ListSignalsRequest.further:type_name -> vertebra.v1.Parameter
-	9,  // 4: vertebra.v1.ReplaceSignalsRequest.body:type_name -> google.api.HttpBody
-	9,  // 5: vertebra.v1.PublishSignalRequest.body:type_name -> google.api.HttpBody
+	10, // 0: vertebra.v1.CreateSubscriptionRequest.body:type_name -> google.api.HttpBody
+	10, // 1: vertebra.v1.PublishMessageRequest.body:type_name -> google.api.HttpBody
+	10, // 2: vertebra.v1.SubscribeSignalsRequest.body:type_name -> google.api.HttpBody
+	11, // 3: vertebra.v1.ListSignalsRequest.further:type_name -> vertebra.v1.Parameter
+	10, // 4: vertebra.v1.ReplaceSignalsRequest.body:type_name -> google.api.HttpBody
+	10, // 5: vertebra.v1.PublishSignalRequest.body:type_name -> google.api.HttpBody
 	0,  // 6: vertebra.v1.EventMessages.CreateSubscription:input_type -> vertebra.v1.CreateSubscriptionRequest
 	1,  // 7: vertebra.v1.EventMessages.ReadSubscription:input_type -> vertebra.v1.SubscriptionRequest
 	1,  // 8: vertebra.v1.EventMessages.DeleteSubscription:input_type -> vertebra.v1.SubscriptionRequest
@@ -524,29 +573,31 @@ var file_vertebra_v1_events_proto_depIdxs = []int32{
 	3,  // 10: vertebra.v1.EventSignals.SubscribeSignals:input_type -> vertebra.v1.SubscribeSignalsRequest
 	4,  // 11: vertebra.v1.EventSignals.ListSignals:input_type -> vertebra.v1.ListSignalsRequest
 	1,  // 12: vertebra.v1.EventSignals.ReadSignals:input_type -> vertebra.v1.SubscriptionRequest
-	7,  // 13: vertebra.v1.EventSignals.ReplaceSignals:input_type -> vertebra.v1.ReplaceSignalsRequest
+	8,  // 13: vertebra.v1.EventSignals.ReplaceSignals:input_type -> vertebra.v1.ReplaceSignalsRequest
 	1,  // 14: vertebra.v1.EventSignals.UnsubscribeSignals:input_type -> vertebra.v1.SubscriptionRequest
 	5,  // 15: vertebra.v1.EventSignals.AddToList:input_type -> vertebra.v1.ListMemberRequest
 	5,  // 16: vertebra.v1.EventSignals.RemoveFromList:input_type -> vertebra.v1.ListMemberRequest
 	5,  // 17: vertebra.v1.EventSignals.CheckList:input_type -> vertebra.v1.ListMemberRequest
-	6,  // 18: vertebra.v1.EventSignals.ListEventTypes:input_type -> vertebra.v1.ListEventTypesRequest
-	8,  // 19: vertebra.v1.EventSignals.PublishSignal:input_type -> vertebra.v1.PublishSignalRequest
-	9,  // 20: vertebra.v1.EventMessages.CreateSubscription:output_type -> google.api.HttpBody
-	9,  // 21: vertebra.v1.EventMessages.ReadSubscription:output_type -> google.api.HttpBody
-	9,  // 22: vertebra.v1.EventMessages.DeleteSubscription:output_type -> google.api.HttpBody
-	9,  // 23: vertebra.v1.EventMessages.PublishMessage:output_type -> google.api.HttpBody
-	9,  // 24: vertebra.v1.EventSignals.SubscribeSignals:output_type -> google.api.HttpBody
-	9,  // 25: vertebra.v1.EventSignals.ListSignals:output_type -> google.api.HttpBody
-	9,  // 26: vertebra.v1.EventSignals.ReadSignals:output_type -> google.api.HttpBody
-	9,  // 27: vertebra.v1.EventSignals.ReplaceSignals:output_type -> google.api.HttpBody
-	9,  // 28: vertebra.v1.EventSignals.UnsubscribeSignals:output_type -> google.api.HttpBody
-	9,  // 29: vertebra.v1.EventSignals.AddToList:output_type -> google.api.HttpBody
-	9,  // 30: vertebra.v1.EventSignals.RemoveFromList:output_type -> google.api.HttpBody
-	9,  // 31: vertebra.v1.EventSignals.CheckList:output_type -> google.api.HttpBody
-	9,  // 32: vertebra.v1.EventSignals.ListEventTypes:output_type -> google.api.HttpBody
-	9,  // 33: vertebra.v1.EventSignals.PublishSignal:output_type -> google.api.HttpBody
-	20, // [20:34] is the sub-list for method output_type
-	6,  // [6:20] is the sub-list for method input_type
+	6,  // 18: vertebra.v1.EventSignals.DeleteList:input_type -> vertebra.v1.DeleteListRequest
+	7,  // 19: vertebra.v1.EventSignals.ListEventTypes:input_type -> vertebra.v1.ListEventTypesRequest
+	9,  // 20: vertebra.v1.EventSignals.PublishSignal:input_type -> vertebra.v1.PublishSignalRequest
+	10, // 21: vertebra.v1.EventMessages.CreateSubscription:output_type -> google.api.HttpBody
+	10, // 22: vertebra.v1.EventMessages.ReadSubscription:output_type -> google.api.HttpBody
+	10, // 23: vertebra.v1.EventMessages.DeleteSubscription:output_type -> google.api.HttpBody
+	10, // 24: vertebra.v1.EventMessages.PublishMessage:output_type -> google.api.HttpBody
+	10, // 25: vertebra.v1.EventSignals.SubscribeSignals:output_type -> google.api.HttpBody
+	10, // 26: vertebra.v1.EventSignals.ListSignals:output_type -> google.api.HttpBody
+	10, // 27: vertebra.v1.EventSignals.ReadSignals:output_type -> google.api.HttpBody
+	10, // 28: vertebra.v1.EventSignals.ReplaceSignals:output_type -> google.api.HttpBody
+	10, // 29: vertebra.v1.EventSignals.UnsubscribeSignals:output_type -> google.api.HttpBody
+	10, // 30: vertebra.v1.EventSignals.AddToList:output_type -> google.api.HttpBody
+	10, // 31: vertebra.v1.EventSignals.RemoveFromList:output_type -> google.api.HttpBody
+	10, // 32: vertebra.v1.EventSignals.CheckList:output_type -> google.api.HttpBody
+	10, // 33: vertebra.v1.EventSignals.DeleteList:output_type -> google.api.HttpBody
+	10, // 34: vertebra.v1.EventSignals.ListEventTypes:output_type -> google.api.HttpBody
+	10, // 35: vertebra.v1.EventSignals.PublishSignal:output_type -> google.api.HttpBody
+	21, // [21:36] is the sub-list for method output_type
+	6,  // [6:21] is the sub-list for method input_type
 	6,  // [6:6] is the sub-list for extension type_name
 	6,  // [6:6] is the sub-list for extension extendee
 	0,  // [0:6] is the sub-list for field type_name
@@ -565,7 +616,7 @@ func file_vertebra_v1_events_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_vertebra_v1_events_proto_rawDesc), len(file_vertebra_v1_events_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   9,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -266,6 +266,7 @@ const (
 	EventSignals_AddToList_FullMethodName          = "/vertebra.v1.EventSignals/AddToList"
 	EventSignals_RemoveFromList_FullMethodName     = "/vertebra.v1.EventSignals/RemoveFromList"
 	EventSignals_CheckList_FullMethodName          = "/vertebra.v1.EventSignals/CheckList"
+	EventSignals_DeleteList_FullMethodName         = "/vertebra.v1.EventSignals/DeleteList"
 	EventSignals_ListEventTypes_FullMethodName     = "/vertebra.v1.EventSignals/ListEventTypes"
 	EventSignals_PublishSignal_FullMethodName      = "/vertebra.v1.EventSignals/PublishSignal"
 )
@@ -297,6 +298,10 @@ type EventSignalsClient interface {
 	//
 	// The status is 204 if so, and otherwise 404.
 	CheckList(ctx context.Context, in *ListMemberRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
+	// Delete one of the application's lists, with its members.
+	//
+	// The status is 204, also if there is no such list. A new list of that name starts empty.
+	DeleteList(ctx context.Context, in *DeleteListRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
 	// List the event types.
 	ListEventTypes(ctx context.Context, in *ListEventTypesRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
 	// Publish a CloudEvent, or a signal of version 1.
@@ -391,6 +396,16 @@ func (c *eventSignalsClient) CheckList(ctx context.Context, in *ListMemberReques
 	return out, nil
 }
 
+func (c *eventSignalsClient) DeleteList(ctx context.Context, in *DeleteListRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(httpbody.HttpBody)
+	err := c.cc.Invoke(ctx, EventSignals_DeleteList_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *eventSignalsClient) ListEventTypes(ctx context.Context, in *ListEventTypesRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(httpbody.HttpBody)
@@ -438,6 +453,10 @@ type EventSignalsServer interface {
 	//
 	// The status is 204 if so, and otherwise 404.
 	CheckList(context.Context, *ListMemberRequest) (*httpbody.HttpBody, error)
+	// Delete one of the application's lists, with its members.
+	//
+	// The status is 204, also if there is no such list. A new list of that name starts empty.
+	DeleteList(context.Context, *DeleteListRequest) (*httpbody.HttpBody, error)
 	// List the event types.
 	ListEventTypes(context.Context, *ListEventTypesRequest) (*httpbody.HttpBody, error)
 	// Publish a CloudEvent, or a signal of version 1.
@@ -475,6 +494,9 @@ func (UnimplementedEventSignalsServer) RemoveFromList(context.Context, *ListMemb
 }
 func (UnimplementedEventSignalsServer) CheckList(context.Context, *ListMemberRequest) (*httpbody.HttpBody, error) {
 	return nil, status.Error(codes.Unimplemented, "method CheckList not implemented")
+}
+func (UnimplementedEventSignalsServer) DeleteList(context.Context, *DeleteListRequest) (*httpbody.HttpBody, error) {
+	return nil, status.Error(codes.Unimplemented, "method DeleteList not implemented")
 }
 func (UnimplementedEventSignalsServer) ListEventTypes(context.Context, *ListEventTypesRequest) (*httpbody.HttpBody, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListEventTypes not implemented")
@@ -647,6 +669,24 @@ func _EventSignals_CheckList_Handler(srv interface{}, ctx context.Context, dec f
 	return interceptor(ctx, in, info, handler)
 }
 
+func _EventSignals_DeleteList_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DeleteListRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(EventSignalsServer).DeleteList(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: EventSignals_DeleteList_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(EventSignalsServer).DeleteList(ctx, req.(*DeleteListRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _EventSignals_ListEventTypes_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ListEventTypesRequest)
 	if err := dec(in); err != nil {
@@ -721,6 +761,10 @@ var EventSignals_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "CheckList",
 			Handler:    _EventSignals_CheckList_Handler,
+		},
+		{
+			MethodName: "DeleteList",
+			Handler:    _EventSignals_DeleteList_Handler,
 		},
 		{
 			MethodName: "ListEventTypes",

@@ -14,6 +14,7 @@ operations:
   AddToList: {answers: {schema: none}}
   RemoveFromList: {answers: {schema: none}}
   CheckList: {answers: {schema: none}}
+  DeleteList: {answers: {schema: none}}
   UnsubscribeSignals: {summary: Delete a subscription., answers: {schema: none}}
   ListEventTypes: {answers: {schema: EventTypes}}
   PublishSignal: {reads: {schema: CloudEvent, types: [application/cloudevents+json, application/json]}, answers: {schema: Identified}}
@@ -89,3 +90,4 @@ examples:
         "channel": {"type": "message", "endpoint": "mesh://X26ABC1?workflow_id=POINTERS", "payload": "application/json"}
       }
   - {name: remove-from-list, summary: Stop following her, operation: RemoveFromList, as: app:mns, parameters: *member, status: 204}
+  - {name: delete-list, summary: Delete the list, operation: DeleteList, as: app:mns, parameters: {name: caseload}, status: 204}

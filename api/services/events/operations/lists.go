@@ -1,17 +1,21 @@
 package operations
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"slices"
 
 	"google.golang.org/genproto/googleapis/api/httpbody"
 
 	"vertebra/api/fhir"
+	"vertebra/api/framework/mirror"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/api/services/events"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 	"vertebra/storage/record/prefetch"
 )
@@ -32,22 +36,56 @@ func (s *signalsServer) serveMembership(ctx context.Context, o service.Operation
 func (s *signalsServer) AddToList(ctx context.Context, r *vertebrav1.ListMemberRequest) (*httpbody.HttpBody, error) {
 	add := service.Operation{Name: "AddToList", Writes: true}
 	return s.serveMembership(ctx, add, r, func(ctx context.Context, c service.Call, m events.Membership) error {
-		// No list is ever deleted, so a stale read that finds it is right.
-		var exists bool
-		err := s.env.Store.Within(settingsAge)(ctx, m.NamesKey().Subject, func(r record.Reader) (err error) {
-			exists, err = m.ListExists(r)
+		var err error
+		if m.Generation, err = s.openList(ctx, m.List); err != nil {
 			return err
+		}
+		err = s.env.Mirrored(ctx, settingsAge, func(_ record.Reader, mirrors mirror.Set) error {
+			m.Deleted = mirrors[record.PatientLists].(*events.DeletedLists)
+			return nil
 		})
 		if err != nil {
 			return err
 		}
-		if !exists {
-			if err := s.env.Store.Update(ctx, m.NamesKey().Subject, txn.Repeatable(m.CreateList)); err != nil {
-				return err
-			}
-		}
 		hint := &prefetch.Hint{Keys: people.KeysOfEach(people.DecisionKey("")), Tables: []record.Table{record.PatientLists}}
 		return c.Store().Update(prefetch.With(ctx, hint), record.Subject(m.Number), txn.Repeatable(m.Add))
+	})
+}
+
+// openList returns the generation of a list, which it creates if necessary. Its read is linearizable, because a patient who
+// was added to a deleted generation would not be followed.
+func (s *signalsServer) openList(ctx context.Context, list events.PatientList) (generation uint64, err error) {
+	var exists bool
+	hint := &prefetch.Hint{Keys: []record.Key{{Table: record.PatientLists}}} // wait for no other write in flight
+	err = s.env.Store.View(prefetch.With(ctx, hint), list.Subject(), func(r record.Reader) (err error) {
+		generation, exists, err = list.Generation(r)
+		return err
+	})
+	if err != nil {
+		return 0, err
+	}
+	if exists {
+		return generation, nil
+	}
+	err = s.env.Store.Update(ctx, list.Subject(), txn.Repeatable(func(tx *txn.Tx) (err error) {
+		generation, err = list.Create(tx)
+		return err
+	}))
+	return generation, err
+}
+
+// DeleteList implements vertebrav1.EventSignalsServer.
+func (s *signalsServer) DeleteList(ctx context.Context, r *vertebrav1.DeleteListRequest) (*httpbody.HttpBody, error) {
+	o := service.Operation{Name: "DeleteList", Writes: true}
+	return s.serve(ctx, o, subscribers, nil, func(ctx context.Context, c service.Call) (fhir.Response, error) {
+		list, err := events.ParseList(c.Caller().Application, r.GetName())
+		if err != nil {
+			return fhir.Response{}, err
+		}
+		if !s.env.Supports(versions.Release11) { // an older node would go on matching its members
+			return fhir.Response{}, events.NewSignalError(503, "A list cannot be deleted until the cluster's upgrade is finalised")
+		}
+		return fhir.Response{Status: 204}, c.Store().Update(ctx, list.Subject(), txn.Repeatable(list.Delete))
 	})
 }
 
@@ -60,8 +98,8 @@ func (s *signalsServer) RemoveFromList(ctx context.Context, r *vertebrav1.ListMe
 		if err != nil {
 			return err
 		}
-		for _, n := range listed {
-			if err := c.Store().Update(ctx, record.Subject(n), txn.Repeatable(m.Remove)); err != nil {
+		for _, l := range listed {
+			if err := c.Store().Update(ctx, record.Subject(l.number), txn.Repeatable(m.Remove)); err != nil {
 				return err
 			}
 		}
@@ -74,19 +112,40 @@ func (s *signalsServer) CheckList(ctx context.Context, r *vertebrav1.ListMemberR
 	check := service.Operation{Name: "CheckList"}
 	return s.serveMembership(ctx, check, r, func(ctx context.Context, c service.Call, m events.Membership) error {
 		listed, err := listedNumbers(prefetch.With(ctx, &prefetch.Hint{Keys: people.KeysOfEach(m.Key(""))}), c.View, m)
-		if err == nil && len(listed) == 0 {
-			return events.NewSignalError(404, "Not found")
+		if err != nil {
+			return err
 		}
-		return err
+		notFound := events.NewSignalError(404, "Not found")
+		if len(listed) == 0 {
+			return notFound
+		}
+		// Only the newest generation can still exist.
+		newest := slices.MaxFunc(listed, func(a, b listing) int { return cmp.Compare(a.generation, b.generation) })
+		return c.View(ctx, m.List.Subject(), func(r record.Reader) error {
+			deleted, err := m.List.IsDeleted(r, newest.generation)
+			if err != nil {
+				return err
+			}
+			if deleted {
+				return notFound
+			}
+			return nil
+		})
 	})
 }
 
-// listedNumbers returns those of a patient's NHS numbers that are on a list.
-func listedNumbers(ctx context.Context, view people.ViewFunc, m events.Membership) (listed []fhir.Number, _ error) {
+// listing is an NHS number on one generation of a list.
+type listing struct {
+	number     fhir.Number
+	generation uint64
+}
+
+// listedNumbers returns those of a patient's NHS numbers that are on any generation of a list.
+func listedNumbers(ctx context.Context, view people.ViewFunc, m events.Membership) (listed []listing, _ error) {
 	err := view.Each(ctx, m.Number, func(r record.Reader, of people.Holder) error {
-		_, found, err := r.Get(m.Key(of.Number))
+		generation, found, err := m.Stored(r, of.Number)
 		if found {
-			listed = append(listed, of.Number)
+			listed = append(listed, listing{of.Number, generation})
 		}
 		return err
 	})

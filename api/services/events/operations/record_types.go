@@ -25,7 +25,8 @@ func recordTypes() []service.RecordType {
 	}, {
 		Table: record.PatientLists, Description: "memberships of lists",
 		Retention: service.Retention{
-			Period: "until deleted", Why: "they belong to their subscriber", Erasure: service.ErasureDeletes,
+			Period: "until removed; those of a deleted list until the patient is next added to a list",
+			Why:    "they belong to their subscriber", Erasure: service.ErasureDeletes,
 		},
 		// A former identity stays on its lists, as any other invalidated number does.
 		Life: &service.LifeEvents{

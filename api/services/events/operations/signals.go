@@ -12,6 +12,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/validate"
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/mirror"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
@@ -37,6 +38,9 @@ func (c SignalsConfig) New(env *service.Env) service.Module {
 		API: service.API{Prefix: signalsPrefix, Proto: service.Bind[vertebrav1.EventSignalsServer](s,
 			vertebrav1.RegisterEventSignalsServer, vertebrav1.RegisterEventSignalsHandlerServer)},
 		Access: service.Access{Policy: events.AccessPolicy()},
+		Storage: service.Storage{Mirrors: map[record.Table]func() mirror.Mirror{
+			record.PatientLists: func() mirror.Mirror { return &events.DeletedLists{} },
+		}},
 		Errors: service.ErrorFormat{
 			Codes: fhir.SpineCodes, Unrouted: withoutID(fhir.SpineCodes),
 			Mappings: []service.ErrorMapping{{Name: "events.SignalError", Is: service.Is[*events.SignalError], Issue: issueOf}},
