@@ -66,6 +66,11 @@ func (n *Node) MoveReplica(ctx context.Context, id placement.ShardID, from, to s
 	return n.control.Operator.MoveReplica(ctx, id, from, to)
 }
 
+// CancelMove gives up the move of a shard that [Node.MoveReplica] has started, and returns it.
+func (n *Node) CancelMove(ctx context.Context, id placement.ShardID) (placement.Move, error) {
+	return n.control.Operator.CancelMove(ctx, id)
+}
+
 // TransferLeader transfers a shard's leadership to another voter.
 func (n *Node) TransferLeader(ctx context.Context, id placement.ShardID, to string) error {
 	return n.control.Operator.TransferLeader(ctx, id, to)

@@ -3,6 +3,7 @@ package cluster_test
 import (
 	"context"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -20,6 +21,8 @@ func applyIntent(ctx context.Context, n *cluster.Node, intent placement.Intent) 
 		err = n.TransferLeader(ctx, intent.Shard, intent.To)
 	case intent.Verb == "move":
 		_, err = n.MoveReplica(ctx, intent.Shard, intent.From, intent.To)
+	case intent.Verb == "cancel":
+		_, err = n.CancelMove(ctx, intent.Shard)
 	case intent.Verb == "split":
 		_, err = n.SplitShard(ctx, intent.Shard)
 	case intent.Verb == "merge":
@@ -75,5 +78,58 @@ func TestDryRunHasTheVerdictOfItsChange(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+// While n3 is down, exactly the moves whose dry run says so are held. Once cancelled, they never happen.
+func TestHeldMoveIsForeseenAndCancelled(t *testing.T) {
+	for name, c := range map[string]struct {
+		from, to string
+		held     bool
+	}{
+		"a live voter leaves": {"n2", "", true}, "a live voter is replaced": {"n2", "n4", true},
+		"the dead voter is replaced": {"n3", "n4", false},
+	} {
+		RunSimulated(t, name, func(t *testing.T) {
+			nodes := StartCluster(t, 3, OneShard)
+			n := nodes[0]
+			Settle(t, n)
+			Join(t, n, NetworkConfig(t, t.TempDir(), "n4", OneShard))
+			Settle(t, n)
+			status := func() placement.Status {
+				s, err := n.Status(t.Context())
+				NoError(t, err)
+				return s
+			}
+			CloseNode(t, nodes[2])
+			Pause(t, 30*time.Second)
+			before, _ := status().Shard(1)
+			move := placement.Intent{Verb: "move", Shard: 1, From: c.from, To: c.to}
+			forecast, err := n.Preview(move)
+			NoError(t, err, applyIntent(t.Context(), n, move))
+			Pause(t, 30*time.Second)
+			moves := status().Moves
+			held := len(moves) == 1 && moves[0].Step.Kind == placement.Hold
+			if held != c.held || strings.Contains(forecast.Waits, "wait for n3") != c.held {
+				t.Fatalf("the dry run says %q, and the moves are %+v", forecast.Waits, moves)
+			}
+
+			cancel := placement.Intent{Verb: "cancel", Shard: 1}
+			_, dry := n.Preview(cancel)
+			if err := applyIntent(t.Context(), n, cancel); (dry == nil) != held || (err == nil) != held {
+				t.Fatalf("the dry run of the cancellation returns %v, and the change %v", dry, err)
+			}
+			if !held {
+				return
+			}
+			Upgrade(t, nodes[2], n, OneShard)
+			Settle(t, n)
+			after, _ := status().Shard(1)
+			untouched := c.to != "" || after.Configured == before.Configured
+			isSame := func(a, b placement.ReplicaStatus) bool { return a.Node == b.Node && a.Role == b.Role }
+			if !untouched || !slices.EqualFunc(before.Replicas, after.Replicas, isSame) {
+				t.Errorf("the shard was %+v, and is %+v", before, after)
+			}
+		})
 	}
 }

@@ -164,6 +164,44 @@ func (o *Operator) MoveReplica(
 	return move, errors.Join(err, refused)
 }
 
+// CancelMove gives up the move of a shard that an operator has requested, and returns it.
+func (o *Operator) CancelMove(ctx context.Context, shard placement.ShardID) (move placement.Move, err error) {
+	var refused error
+	_, err = o.records.setPlacement(ctx, func(now placement.Placement) (next placement.Placement, changed bool) {
+		next, move, refused = withoutMove(now, shard)
+		return next, refused == nil
+	})
+	return move, errors.Join(err, refused)
+}
+
+// withoutMove returns the placement in which a shard's move is cancelled, and that move.
+func withoutMove(now placement.Placement, shard placement.ShardID) (placement.Placement, placement.Move, error) {
+	if _, known := now.Shard(shard); !known {
+		return now, placement.Move{}, fmt.Errorf("%w: %d", ErrNoSuchShard, shard)
+	}
+	at := slices.IndexFunc(now.Moves, func(m placement.Move) bool { return m.Shard == shard && !m.Abandoned })
+	if at < 0 {
+		return now, placement.Move{}, refuse("shard %d has no move to cancel", shard)
+	}
+	m, replicas := now.Moves[at], now.ReplicasOf(shard)
+	onlyRemoves := m.Add == placement.Server{}
+	hasAdded := slices.Contains(replicas, placement.Replica{Shard: shard, Server: m.Add, Role: m.As})
+	hasRemoved := !slices.ContainsFunc(replicas, func(r placement.Replica) bool { return r.Server == m.Remove })
+	switch {
+	case !m.IsRequested():
+		return now, m, refuse("the cluster has planned move %d itself, and would plan it again: %s", m.ID, m.Reason)
+	case hasAdded, onlyRemoves && hasRemoved:
+		return now, m, refuse("move %d has already changed the replicas of shard %d, and can only finish", m.ID, shard)
+	}
+	now.Moves = slices.Clone(now.Moves)
+	if onlyRemoves { // it has nothing to roll back, and an abandoned removal would go on once that is safe
+		now.Moves = slices.Delete(now.Moves, at, at+1)
+	} else {
+		now.Moves[at].Abandoned = true
+	}
+	return now, m, nil
+}
+
 // moveEndpoints resolves the source and target of a move.
 func (e *ClusterState) moveEndpoints(from, to string) (remove, add placement.Server, err error) {
 	if add, err = e.serverOf(to); err != nil {
@@ -186,9 +224,6 @@ func (e *ClusterState) serverOf(id string) (placement.Server, error) {
 	}
 	return of.Server(), nil
 }
-
-// operatorReason is the reason of a move that an operator has requested.
-const operatorReason = "asked for"
 
 func buildMove(now placement.Placement, shard placement.ShardID, remove, add placement.Server) (placement.Move, error) {
 	if _, known := now.Shard(shard); !known {
@@ -220,7 +255,7 @@ func buildMove(now placement.Placement, shard placement.ShardID, remove, add pla
 	}
 	move := placement.Move{
 		Shard: shard, Add: add, Remove: remove, Keep: role[add] == placement.Learner,
-		Demote: shard == 0 && remove != none, Reason: operatorReason,
+		Demote: shard == 0 && remove != none, Reason: placement.OperatorReason,
 	}
 	if add != none {
 		move.As = cmp.Or(role[remove], placement.Voter)

@@ -200,7 +200,7 @@ func (p *planner) reconcile(ctx context.Context) (busy bool, err error) {
 func (p *planner) recordVacated(pending []placement.Move) []string {
 	now := p.now()
 	for _, m := range pending {
-		if m.Reason == operatorReason && m.Add.Node != "" && m.Remove.Node != "" {
+		if m.Reason == placement.OperatorReason && m.Add.Node != "" && m.Remove.Node != "" {
 			p.vacated[m.Remove.Node] = now
 		}
 	}

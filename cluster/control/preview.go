@@ -76,6 +76,9 @@ func (g *Control) forecast(intent placement.Intent) (placement.Forecast, error) 
 	case intent.Verb == "transfer":
 		_, err = g.Operator.transferTarget(e, intent.Shard, intent.To)
 		return placement.Forecast{}, err
+	case intent.Verb == "cancel":
+		_, move, err := withoutMove(e.Placement, intent.Shard)
+		return placement.Forecast{Cancelled: move}, err
 	case intent.Verb == "split":
 		_, split, err := g.Sizing.withSplit(e.Placement, intent.Shard)
 		return placement.Forecast{Split: split}, err

@@ -30,6 +30,12 @@ type Move struct {
 	Started time.Time `json:"started"`
 }
 
+// OperatorReason is the reason of a move that an operator has requested.
+const OperatorReason = "asked for"
+
+// IsRequested reports whether an operator has requested the move, and it has not been abandoned since.
+func (m Move) IsRequested() bool { return m.Reason == OperatorReason && !m.Abandoned }
+
 // Group is the state of a shard's raft group as reported by its leader.
 type Group struct {
 	Shard ShardID

@@ -257,6 +257,19 @@ func (f *fakeCluster) MoveReplica(ctx context.Context, shard placement.ShardID, 
 	return m, nil
 }
 
+func (f *fakeCluster) CancelMove(ctx context.Context, shard placement.ShardID) (placement.Move, error) {
+	defer f.mu.Unlock()
+	if err := f.enter(ctx, fmt.Sprintf("cancel %d", shard)); err != nil {
+		return placement.Move{}, err
+	}
+	m, under := f.placement.MoveOf(shard)
+	if !under {
+		return m, &cluster.RefusedError{Reason: "the shard has no move"}
+	}
+	f.placement.Moves = slices.DeleteFunc(f.placement.Moves, func(one placement.Move) bool { return one == m })
+	return m, nil
+}
+
 func (f *fakeCluster) TransferLeader(ctx context.Context, shard placement.ShardID, to string) error {
 	defer f.mu.Unlock()
 	if err := f.enter(ctx, fmt.Sprintf("transfer %d %s", shard, to)); err != nil {

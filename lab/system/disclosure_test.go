@@ -87,6 +87,7 @@ func commandsTried(data, token, file string) map[string]string {
 		"check":                 "--data " + data,
 		"cluster add":           "!n9",
 		"cluster can-stop":      "!n9",
+		"cluster cancel":        "!1",
 		"cluster check":         "",
 		"cluster drain":         "!n9",
 		"cluster explain":       "",

@@ -35,7 +35,7 @@ func Command(p *cli.Program) *cobra.Command {
 	c := &Session{Operator: adminapi.Operator{Program: p}}
 	cmd := cli.Group("cluster", "Inspect a cluster and manage its nodes and shards",
 		c.statusCommand(), c.nodesCommand(), c.shardsCommand(), c.addCommand(), c.drainCommand(), c.removeCommand(),
-		c.moveCommand(), c.transferCommand(), c.compareCommand(), c.explainCommand())
+		c.moveCommand(), c.cancelCommand(), c.transferCommand(), c.compareCommand(), c.explainCommand())
 	cmd.AddCommand(c.replicasCommand(), c.splitCommand(), c.mergeCommand(), c.reloadCommand(), c.maintenanceCommand())
 	cmd.AddCommand(c.finaliseCommand())
 	cmd.AddCommand(c.canStopCommand(), c.slowCommand())
@@ -251,6 +251,21 @@ func (c *Session) moveCommand() *cobra.Command {
 	cmd.Flags().StringVar(&body.From, "from", "", "node to remove the replica from")
 	cmd.Flags().StringVar(&body.To, "to", "", "node to add the replica to")
 	return cmd
+}
+
+func (c *Session) cancelCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:   "cancel SHARD",
+		Short: "Cancel the move of a shard that cluster move has started",
+		Args:  cobra.ExactArgs(1),
+		RunE: c.withClient(func(ctx context.Context, args []string) error {
+			shard, err := shardArg(args[0])
+			if err != nil {
+				return err
+			}
+			return c.post(ctx, fmt.Sprintf("shards/%d/cancel", shard), struct{}{})
+		}),
+	}
 }
 
 func (c *Session) transferCommand() *cobra.Command {

@@ -39,6 +39,9 @@ func warningsOf(o ClusterOperator, intent placement.Intent) []string {
 	result := make(chan []string, 1)
 	go func() {
 		forecast, _ := o.Preview(intent) // the change itself reports why it is rejected
+		if forecast.Waits != "" {
+			forecast.Warnings = append(forecast.Warnings, forecast.Waits)
+		}
 		result <- forecast.Warnings
 	}()
 	select {

@@ -36,6 +36,7 @@ import (
 //	POST /cluster/v1/nodes/{id}/drain     {}
 //	POST /cluster/v1/nodes/{id}/remove    {"lost": true, "force": true}
 //	POST /cluster/v1/shards/{id}/move     {"from": "n1", "to": "n4"}
+//	POST /cluster/v1/shards/{id}/cancel   {}
 //	POST /cluster/v1/shards/{id}/transfer {"to": "n2"}
 //	POST /cluster/v1/reload               {}   affects only this node
 //	POST /cluster/v1/shards/{id}/split    {}
@@ -107,6 +108,7 @@ func (c *ClusterAPI) Route(mux routes) {
 	mux.Handle("POST /cluster/v1/nodes/{id}/drain", c.call(nodeCall("drain", " drains", ClusterOperator.DrainNode)))
 	mux.Handle("POST /cluster/v1/nodes/{id}/remove", c.call(removeCall))
 	mux.Handle("POST /cluster/v1/shards/{id}/move", c.call(moveCall))
+	mux.Handle("POST /cluster/v1/shards/{id}/cancel", c.call(cancelCall))
 	mux.Handle("POST /cluster/v1/shards/{id}/transfer", c.call(transferCall))
 	mux.Handle("POST /cluster/v1/reload", c.call(c.reloadCall))
 	mux.Handle("POST /cluster/v1/shards/{id}/split", c.call(splitCall))
@@ -191,6 +193,15 @@ func moveCall(ctx context.Context, o ClusterOperator, r *http.Request) (any, err
 	warnings := warningsOf(o, placement.Intent{Verb: "move", Shard: shard, From: body.From, To: body.To})
 	move, err := o.MoveReplica(ctx, shard, body.From, body.To)
 	return adminapi.MoveStarted{Move: move, Warnings: warnings}, err
+}
+
+func cancelCall(ctx context.Context, o ClusterOperator, r *http.Request) (any, error) {
+	shard, err := shardOfCall(r, &struct{}{})
+	if err != nil {
+		return nil, err
+	}
+	move, err := o.CancelMove(ctx, shard)
+	return adminapi.CallDone{Done: fmt.Sprintf("move %d of shard %d is cancelled", move.ID, shard)}, err
 }
 
 func transferCall(ctx context.Context, o ClusterOperator, r *http.Request) (any, error) {
@@ -391,6 +402,8 @@ type nodeOperator interface {
 	RemoveNode(ctx context.Context, id string, lost bool) error
 	// MoveReplica starts a move. If to is empty it only removes a replica; if from is empty it only adds one.
 	MoveReplica(ctx context.Context, shard placement.ShardID, from, to string) (placement.Move, error)
+	// CancelMove gives up the move of a shard that MoveReplica has started, and returns it.
+	CancelMove(ctx context.Context, shard placement.ShardID) (placement.Move, error)
 	// TransferLeader transfers the shard's leadership to another voter.
 	TransferLeader(ctx context.Context, shard placement.ShardID, to string) error
 	// Preview returns the expected result of a change, or the reason for rejecting it, without making the change.
