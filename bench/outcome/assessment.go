@@ -96,16 +96,29 @@ func (r Run) ProbesRates() bool {
 	return r.Parts == nil && slices.ContainsFunc(r.Phases, func(p Phase) bool { return p.Rate != r.Phases[0].Rate })
 }
 
-// failuresInFaults counts the failures on the timeline between the start of a fault and the end of its aftermath.
+// failuresInFaults returns the sum of the failures that the table of faults shows.
 func (r Run) failuresInFaults() (n int64) {
-	for _, s := range r.Timeline.Operations {
-		for second, errors := range s.Errors {
-			covers := func(m FaultMarker) bool {
-				return second >= int(m.At) && float64(second) < max(m.At, m.Until)+FaultAftermath
+	for mark := range r.Marks {
+		for _, s := range r.Timeline.Operations {
+			n += r.failuresIn(mark, s)
+		}
+	}
+	return n
+}
+
+// failuresIn counts the failures of a series between the start of a fault, given by its index, and the end of its
+// aftermath. Where faults overlap, a failure belongs to the one that began last.
+func (r Run) failuresIn(mark int, s Series) (n int64) {
+	for second, errors := range s.Errors {
+		latest := -1
+		for i, m := range r.Marks {
+			covers := second >= int(m.At) && float64(second) < max(m.At, m.Until)+FaultAftermath
+			if covers && (latest < 0 || m.At >= r.Marks[latest].At) {
+				latest = i
 			}
-			if slices.ContainsFunc(r.Marks, covers) {
-				n += errors - s.IncorrectAt(second)
-			}
+		}
+		if latest == mark {
+			n += errors - s.IncorrectAt(second)
 		}
 	}
 	return n

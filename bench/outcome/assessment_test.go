@@ -47,6 +47,17 @@ func TestAssessCountsFailuresApart(t *testing.T) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
+
+	// The table of faults adds up to the verdict, although these overlap and the last lasts until the run ends.
+	run.Marks = append(run.Marks, FaultMarker{At: 15, Until: 21})
+	run.Timeline.Operations = recorder.Series(began.Add(20500 * time.Millisecond))
+	var sum int64
+	for _, one := range run.Recoveries() {
+		sum += one.Errors
+	}
+	if verdict := run.Assess().FailedInFault; sum != verdict || sum != 72 {
+		t.Errorf("the table has %d failures and the verdict %d, want 72", sum, verdict)
+	}
 }
 
 func TestAssessLoadAndTargets(t *testing.T) {

@@ -25,7 +25,7 @@ type Recovery struct {
 	Mark       FaultMarker `json:"mark"`
 	Kind       Kind        `json:"kind"`
 	DataCentre string      `json:"data_centre,omitempty"`
-	// Errors counts failures until recovery, and Silent the seconds without a success.
+	// Errors is its share of Assessment.FailedInFault. Silent counts the seconds without a success until recovery.
 	Errors int64 `json:"errors"`
 	Silent int   `json:"silent_s"`
 	// Worst is the highest one-second p99 until the fault's end or recovery, and Usual the baseline median, in
@@ -40,9 +40,10 @@ type Recovery struct {
 
 // Recoveries returns one entry for each mark, kind and data centre.
 func (r Run) Recoveries() (all []Recovery) {
-	for _, m := range r.Marks {
+	for mark, m := range r.Marks {
 		// Sum the series of each kind. A second's p99 is the highest among operations with enough samples.
 		var sums []Series
+		failures := map[int]int64{}
 		for _, s := range r.Timeline.Operations {
 			at := slices.IndexFunc(sums, func(o Series) bool { return o.Kind == s.Kind && o.DataCentre == s.DataCentre })
 			if at < 0 {
@@ -50,9 +51,12 @@ func (r Run) Recoveries() (all []Recovery) {
 				sums = append(sums, Series{Kind: s.Kind, DataCentre: s.DataCentre})
 			}
 			sums[at].add(s)
+			failures[at] += r.failuresIn(mark, s)
 		}
-		for _, s := range sums {
-			all = append(all, s.recovery(m))
+		for at, s := range sums {
+			one := s.recovery(m)
+			one.Errors = failures[at]
+			all = append(all, one)
 		}
 	}
 	return all
@@ -137,7 +141,6 @@ func (s Series) recovery(m FaultMarker) Recovery {
 		}
 	}
 	for i := first; i <= last; i++ {
-		r.Errors += s.Errors[i]
 		if s.Count[i] == 0 {
 			r.Silent++
 		}

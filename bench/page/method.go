@@ -43,8 +43,8 @@ func methodNotes(runs ...outcome.Run) []string {
 	}
 	if slices.ContainsFunc(runs, func(r outcome.Run) bool { return len(r.Marks) > 0 }) {
 		notes = append(notes, fmt.Sprintf("A failure counts as during a fault from the fault's start until %d s after its "+
-			"end. Each client stays with its node, so the clients of a failed node see failures. Times include the "+
-			"warm-up, and recovery counts from the fault's start.", outcome.FaultAftermath))
+			"end, and only for the latest of several. Each client stays with its node, so the clients of a failed node see "+
+			"failures. Times include the warm-up, and recovery counts from the fault's start.", outcome.FaultAftermath))
 	}
 	if hasRow(latenessRow) {
 		notes = append(notes, "Lateness is how long after its scheduled start an idle client sent a request. "+
