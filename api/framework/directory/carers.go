@@ -8,7 +8,7 @@ import (
 )
 
 // NameCarers returns a redaction that also knows the directory's names of the patient's practices and dispensers. Call
-// it once for a request that may show a summary.
+// it once for a request. It reads nothing for a patient who is not restricted.
 func NameCarers(ctx context.Context, view people.ViewFunc, hidden *people.Redaction) (*people.Redaction, error) {
 	codes := hidden.CarerCodes()
 	if len(codes) == 0 {

@@ -18,14 +18,14 @@ type Redaction struct {
 	// own holds the Patient and RelatedPerson resources whose hidden details are removed from all texts.
 	own [][]byte
 	// If set, ownDetails returns those details. It parses own only once, however many resources are redacted.
-	ownDetails func() details
+	ownDetails func() (details, carers)
 	// reader is the caller who gets the result, and parties are those who already know the resource's texts.
 	reader  reader
 	parties Parties
 	// summarised is set by [Redaction.OfSummary].
 	summarised bool
-	// carerNames is set by [Redaction.WithCarerNames].
-	carerNames []string
+	// namedCarers is set by [Redaction.WithCarerNames].
+	namedCarers *carers
 	// former is set if the patient has a new identity.
 	former bool
 }
@@ -40,14 +40,16 @@ func NumberOnly() *Redaction { return &Redaction{security: VeryRestricted} }
 
 func redactionOf(r record.Reader, person record.Record, security Security) (*Redaction, error) {
 	c := &Redaction{security: security, own: [][]byte{bytes.Clone(person.Body)}}
-	c.ownDetails = sync.OnceValue(func() details {
+	c.ownDetails = sync.OnceValues(func() (details, carers) {
 		d := details{exempt: math.MaxInt}
+		var all carers
 		for _, body := range c.own {
 			if own, err := fhir.ParseJSON(body); err == nil {
 				d.note(own, security == Restricted)
+				all.note(own)
 			}
 		}
-		return d
+		return d, all
 	})
 	for relative, err := range r.Scan(person.Key.Subject, record.RelatedPersons) {
 		if err != nil {

@@ -18,7 +18,7 @@ const NumberSystem = "https://fhir.nhs.uk/Id/nhs-number"
 //  4. Signatures are removed, because a caller could try addresses until one fits the signature.
 //  5. Addresses, positions and contact details are removed by their data type. See [placeRemover] for the exceptions.
 //  6. The removed details, and those that the patient's own record hides, are struck out of all texts, unless the
-//     reader is one of the record's [Parties].
+//     reader is one of the record's [Parties]. The patient's practice and dispensers are struck out of free texts.
 //
 // The resource is one record, such as a pointer or a document. Redact the entries of a list separately.
 //
@@ -29,7 +29,8 @@ func (c *Redaction) Apply(resource *fhir.Value) {
 	}
 	x := &redactor{named: c.security == Restricted, people: map[string]bool{}}
 	if c.ownDetails != nil {
-		x.details = c.ownDetails().clone()
+		own, _ := c.ownDetails()
+		x.details = own.clone()
 	}
 	eachObject(resource, func(o *fhir.Value) {
 		for _, holder := range [...]*fhir.Value{o, o.Get("resource")} {
@@ -43,7 +44,7 @@ func (c *Redaction) Apply(resource *fhir.Value) {
 	})
 	delete(x.people, "#")
 	delete(x.people, "")
-	carers := c.carersIn(resource) // before their resources are removed
+	carers := c.carers().in(resource) // before their resources are removed
 	before := references(resource, map[string]bool{})
 	x.cut(resource)
 	for dropUnreferenced(resource, before, references(resource, map[string]bool{})) {
@@ -52,7 +53,7 @@ func (c *Redaction) Apply(resource *fhir.Value) {
 	if c.sparesTexts() {
 		return
 	}
-	carers.strikeNarratives(resource) // first, because such a name may contain the street or the town
+	carers.strikeFreeTexts(resource) // first, because such a name may contain the street or the town
 	x.details.strike(resource, providers)
 }
 

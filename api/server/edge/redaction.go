@@ -1,7 +1,10 @@
 package edge
 
 import (
+	"context"
+
 	"vertebra/api/fhir"
+	"vertebra/api/framework/directory"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/visibility"
 )
@@ -23,7 +26,7 @@ func (c *call) Redact(rule visibility.Rule, of people.Holder) {
 }
 
 // redactResponse returns the response as the rule given to Redact shows it.
-func (c *call) redactResponse(a fhir.Response) (fhir.Response, error) {
+func (c *call) redactResponse(ctx context.Context, a fhir.Response) (fhir.Response, error) {
 	if c.redaction == nil {
 		return a, nil
 	}
@@ -31,7 +34,10 @@ func (c *call) redactResponse(a fhir.Response) (fhir.Response, error) {
 	if !rule.Allows(visibility.Read, hidden.Security()) || hidden.OfFormerIdentity() {
 		return fhir.Response{}, fhir.SpineCodes.NotFound("There is no such resource")
 	}
-	var err error
+	hidden, err := directory.NameCarers(ctx, (&store{edge: c.edge}).Within(directory.MaxAge), hidden)
+	if err != nil {
+		return fhir.Response{}, err
+	}
 	a.Body, err = rule.Show(visibility.Read, hidden, a.Body)
 	return a, err
 }

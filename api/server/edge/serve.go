@@ -88,7 +88,7 @@ func (s *serviceHost) Serve(ctx context.Context, o service.Operation, handle fun
 		resp, err = s.reconsider(ctx, c, o, handle, err)
 	}
 	if err == nil {
-		resp, err = c.redactResponse(resp)
+		resp, err = c.redactResponse(ctx, resp)
 	}
 	if err != nil {
 		if body, err = e.issueResponse(c, s.translateError(err)); err != nil {

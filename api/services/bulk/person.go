@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/framework/directory"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/storage/record"
@@ -117,7 +118,10 @@ func (x *exporter) evaluate(ctx context.Context, r record.Reader, n fhir.Number)
 	}
 	if p.standing.Security != people.Unrestricted {
 		holder, err := people.HolderOf(r, n)
-		p.concealed = holder.Restrictions
+		if err != nil {
+			return p, err
+		}
+		p.concealed, err = directory.NameCarers(ctx, x.server.env.Store.Within(directory.MaxAge), holder.Restrictions)
 		if err != nil {
 			return p, err
 		}

@@ -12,6 +12,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/alias"
+	"vertebra/api/framework/directory"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/rest"
 	"vertebra/api/framework/service"
@@ -130,6 +131,10 @@ func (s *server) ReadImplant(ctx context.Context, r *vertebrav1.ReadResourceRequ
 		if !found || !implantRule.Allows(visibility.Read, p.Security) {
 			return none, rest.NotFound(resourceType)
 		}
+		p.Restrictions, err = directory.NameCarers(ctx, s.env.Store.Within(directory.MaxAge), p.Restrictions)
+		if err != nil {
+			return none, err
+		}
 		body, err := show(rec.Body, p, c.Caller())
 		return fhir.Response{Status: 200, Version: rec.Version, Body: body}, err
 	})
@@ -151,6 +156,10 @@ func (s *server) SearchImplants(ctx context.Context, r *vertebrav1.SearchImplant
 		}
 		if !implantRule.Allows(visibility.Read, p.Security) {
 			clear(all)
+		}
+		p.Restrictions, err = directory.NameCarers(ctx, s.env.Store.Within(directory.MaxAge), p.Restrictions)
+		if err != nil {
+			return none, err
 		}
 		var entries []fhir.Entry
 		for _, text := range all.listed() {

@@ -6,6 +6,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/directory"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/visibility"
@@ -100,6 +101,12 @@ func (s *server) readKind(ctx context.Context, c service.Call, k *kindReader, r 
 	}
 	if k.Struck {
 		concealed = concealed.ForParty()
+	}
+	if concealed != nil {
+		concealed, err = directory.NameCarers(ctx, s.env.Store.Within(directory.MaxAge), concealed)
+	}
+	if err != nil {
+		return fhir.Response{}, err
 	}
 	a, err := k.KindReader.Respond(r, n)
 	if err == nil && a.Status == 200 {

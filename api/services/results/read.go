@@ -11,6 +11,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/alias"
+	"vertebra/api/framework/directory"
 	"vertebra/api/framework/matching"
 	"vertebra/api/framework/paging"
 	"vertebra/api/framework/people"
@@ -91,6 +92,10 @@ func (s *server) ReadResult(ctx context.Context, r *vertebrav1.ReadResourceReque
 			case !visible:
 				return none, rest.Forbidden("An application may read only the results that its organisation requested")
 			}
+			p.Restrictions, err = directory.NameCarers(ctx, s.env.Store.Within(directory.MaxAge), p.Restrictions)
+			if err != nil {
+				return none, err
+			}
 			body, err := res.document(r, p.Restrictions.ReadBy(c.Caller()))
 			return fhir.Response{Status: 200, Version: res.Version, Body: body}, err
 		})
@@ -142,6 +147,10 @@ func (s *server) search(ctx context.Context, view people.ViewFunc, caller access
 		return b, rest.OtherPatient()
 	case p.Invalidated || !p.Known && !hasResults:
 		return b, rest.NotFound("patient")
+	}
+	p.Restrictions, err = directory.NameCarers(ctx, s.env.Store.Within(directory.MaxAge), p.Restrictions)
+	if err != nil {
+		return b, err
 	}
 	b.Total = len(byPosition)
 	size, last := 0, page.Position
