@@ -180,6 +180,9 @@ func (a Response) Reason() string {
 	if lower := strings.ToLower(text); strings.Contains(lower, "x-request-id") && strings.Contains(lower, "retry") {
 		return "The cluster is not responding just now. Try again in a moment."
 	}
+	if missing := a.Header.Get("Vertebra-Error-Detail"); a.Refused() && missing != "" { // the national texts name no right
+		return Sentence(text) + " " + Sentence(Capital(missing))
+	}
 	return Sentence(text)
 }
 

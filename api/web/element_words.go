@@ -90,9 +90,17 @@ func valuesOf(value gjson.Result, label string) (all []string) {
 	// The code of an organisation says more than the type and the system that usually precede it.
 	if code := value.Get("identifier.value"); code.Type == gjson.String {
 		identifier := value.Get("identifier")
-		all = append(all, Join(": ", label, code.Str))
-		all = append(all, valuesOf(withoutMembers(identifier, "value"), label)...)
+		words := code.Str
+		if system := identifier.Get("system").Str; system != "" {
+			words += " (" + path.Base(system) + ")"
+		}
+		all = append(all, Join(": ", label, words))
+		all = append(all, valuesOf(withoutMembers(identifier, "value", "system"), label)...)
 		value = withoutMembers(value, "identifier")
+	}
+	// The system of a contact's phone number or email address is the best label for it.
+	if system := value.Get("system").Str; label == "telecom" && system != "" && value.Get("value").Exists() {
+		label, value = system, withoutMembers(value, "system")
 	}
 	for key, inner := range value.ForEach {
 		switch name := key.Str; {

@@ -44,6 +44,8 @@ type Page struct {
 	// Place names the system, User names the signed-in user, and SignOut is the sign-out URL. Each may be empty.
 	Place, User, SignOut string
 	Foot                 string
+	// Others lists the consoles of other nodes, which the script also offers when this node stops responding.
+	Others []Link
 	// Every is the refresh interval, or 0 for none. If Rest is set, refreshing pauses after that much inactivity.
 	Every, Rest time.Duration
 	// If set, Alive is a URL that fails once the session has ended. The script then takes the page off the screen.

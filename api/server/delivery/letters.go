@@ -25,8 +25,8 @@ type Letter struct {
 	EventType string `json:"eventType,omitempty"`
 }
 
-// describeLetter adds what the stored record of a dead letter says about its kind of content. A letter that cannot be
-// decoded stays without, so that it can still be listed and discarded.
+// describeLetter adds what the stored record of a dead letter says about its age and its kind of content. A letter that
+// cannot be decoded stays without, so that it can still be listed and discarded.
 func describeLetter(letter cluster.DeadLetter, stored record.Record) Letter {
 	var d cluster.Delivery
 	if err := json.Unmarshal(stored.Body, &d); err != nil {
@@ -35,6 +35,10 @@ func describeLetter(letter cluster.DeadLetter, stored record.Record) Letter {
 	n, err := noticeOf(d)
 	if err != nil {
 		return Letter{DeadLetter: letter}
+	}
+	// A resend queues the delivery anew, but it was first tried when its event happened.
+	if name, _ := hex.DecodeString(n.Letter); len(name) >= 8 {
+		letter.Since = min(letter.Since, int64(binary.BigEndian.Uint64(name)))
 	}
 	return Letter{letter, n.Workflow, signalType(n)}
 }

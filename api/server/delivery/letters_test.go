@@ -30,3 +30,17 @@ func TestLetterNamesItsWorkflowOrEventType(t *testing.T) {
 		}
 	}
 }
+
+func TestAResentLetterKeepsItsAge(t *testing.T) {
+	const happened, resent = 1000, 5000
+	for name, want := range map[string]int64{letterName(happened, 3, "id"): happened, "": resent} {
+		d, err := newDelivery(events.Notice{Letter: name})
+		if err != nil {
+			t.Fatal(err)
+		}
+		stored, _ := json.Marshal(cluster.QueuedDelivery{Delivery: d, Since: resent})
+		if got := describeLetter(cluster.DeadLetter{Since: resent}, record.Record{Body: stored}); got.Since != want {
+			t.Errorf("%q: first tried at %d, want %d", name, got.Since, want)
+		}
+	}
+}

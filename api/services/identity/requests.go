@@ -135,6 +135,7 @@ func (s *server) respond(ctx context.Context, c service.Call, id string, op oper
 	status := func(code int, name, text string, more ...*fhir.Value) fhir.Response {
 		resp := parametersResponse(code, append([]*fhir.Value{
 			outcome(text), parameter("status", "valueCode", name), parameter("operation", "valueUrl", url),
+			parameter("decided", "valueInstant", rest.Instant(op.By.At)),
 		}, more...)...)
 		resp.Header = map[string]string{"Content-Location": url}
 		return resp

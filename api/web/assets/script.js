@@ -116,8 +116,8 @@ function keepFresh(main) {
   let active = Date.now(), fetched = Date.now(), updated = clock(), busy = false;
   const warn = (why) => {
     const text = `This page was last updated at ${updated}: ${why}.`;
-    if (stale.textContent === text) return;
-    stale.textContent = text;
+    if (stale.firstChild?.data === text) return;
+    stale.replaceChildren(text, " ", ...(document.getElementById("others")?.cloneNode(true).childNodes ?? []));
     // An old verdict must not pass for the current one. The next update restores it.
     const verdict = main.querySelector("[data-health]");
     if (!verdict) return;

@@ -30,11 +30,15 @@ type summary struct {
 	Waits       waits
 	// Rates and FailureRates are per second, the newest first. They have no times, because the nodes' clocks differ.
 	Rates, FailureRates [trendPoints]float64
+	// If set, Admin is the address at which the node's admin port listens.
+	Admin string `json:",omitempty"`
 }
 
-// Summary returns this node's recent traffic, for the consoles of all nodes.
+// Summary returns this node's recent traffic and its admin address, for the consoles of all nodes.
 func (c *Console) Summary() json.RawMessage {
-	text, _ := json.Marshal(c.meter.summary()) // finite numbers
+	s := c.meter.summary()
+	s.Admin = c.config.Address
+	text, _ := json.Marshal(s) // finite numbers
 	return text
 }
 

@@ -74,6 +74,9 @@ func (c *Console) change(w http.ResponseWriter, r *http.Request, s placement.Sta
 			}
 		}
 		line += " --wait"
+	case p.Verb == "cancel" && err == nil:
+		p.Title, p.Subject, p.Button = "Cancel the move of "+name, fmt.Sprint(shard), "Cancel the move"
+		target, line = "shards/"+p.Subject, p.Subject
 	case p.Verb == "transfer" && err == nil:
 		p.Title, p.Subject = fmt.Sprintf("Make %s the leader of %s", to, name), fmt.Sprint(shard)
 		target, line, body = "shards/"+p.Subject, p.Subject+" --to "+web.Quote(to), map[string]any{"to": to}
@@ -102,7 +105,7 @@ func (c *Console) change(w http.ResponseWriter, r *http.Request, s placement.Sta
 			http.Redirect(w, r, Path+"?changed="+sent.RequestID, http.StatusSeeOther)
 			return
 		case result.Response.Status != 0:
-			c.notice(w, r, result.Response.Status, "The cluster did not confirm the change", result.Response.Reason())
+			c.notice(w, r, result.Response.Status, "The cluster did not confirm the change", changeProblem(result.Response))
 			return
 		}
 		status = http.StatusConflict
@@ -115,20 +118,30 @@ func (c *Console) change(w http.ResponseWriter, r *http.Request, s placement.Sta
 	resp(status)
 }
 
+// changeProblem explains why a change failed. The text of a 503 is a chain of internal errors, which the node's log has.
+func changeProblem(resp web.Response) string {
+	if resp.Status != http.StatusServiceUnavailable {
+		return web.Capital(resp.Reason())
+	}
+	return "The cluster is not responding just now. Before you try again, look at the cluster page: it says what is " +
+		"wrong, and whether the change has begun."
+}
+
 // apply makes a change, provided that its dry run still has the result that the operator has confirmed.
 func (c *Console) apply(r *http.Request, p changePage, sent web.Confirmation, target string, body any) attempt {
 	outlook, err := c.config.Preview(p.Intent)
 	if err != nil || digest(p.Intent, outlook) != sent.Seen {
 		return attempt{}
 	}
-	return attempt{Title: p.Title, Intent: p.Intent, NewShard: outlook.Split.New, At: p.Status.At, seenFinished: new(atomic.Bool),
-		Response: c.call(web.Detached(r), target, body, nil)}
+	return attempt{Title: p.Title, Intent: p.Intent, NewShard: outlook.Split.New, Cancelled: outlook.Cancelled.ID,
+		At: p.Status.At, seenFinished: new(atomic.Bool), Response: c.call(web.Detached(r), target, body, nil)}
 }
 
 // digest identifies the result of a dry run.
 func digest(intent placement.Intent, outlook placement.Forecast) string {
 	sum := sha256.New()
-	fmt.Fprint(sum, intent, outlook.Blocked, outlook.Warnings, outlook.Split.New, outlook.Split.Generation)
+	fmt.Fprint(sum, intent, outlook.Blocked, outlook.Warnings, outlook.Waits, outlook.Cancelled.ID, outlook.Split.New,
+		outlook.Split.Generation)
 	for _, m := range outlook.Moves {
 		fmt.Fprint(sum, m.Shard, m.Remove, m.Add)
 	}

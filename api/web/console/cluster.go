@@ -71,7 +71,9 @@ func (c *Console) cluster(w http.ResponseWriter, r *http.Request, s placement.St
 			lostFor = max(lostFor, s.At.Sub(n.Since))
 		}
 	}
-	body.Centres = centresOf(s, c.summaries(r.Context()))
+	summaries := c.summaries(r.Context())
+	c.others.update(s, summaries)
+	body.Centres = centresOf(s, summaries)
 	body.Traffic = c.meter.traffic(time.Now(), lostFor)
 	page := c.page(r, body.Verdict.Heading, Path, body)
 	page.Every = updateEvery
@@ -175,6 +177,12 @@ func findings(r *http.Request, s placement.Status, node string) (all []finding) 
 		}
 		if !slices.ContainsFunc(s.Nodes, func(n placement.NodeStatus) bool { return strings.HasPrefix(p.Text, n.ID) }) {
 			f.Text = web.Capital(p.Text)
+		}
+		for _, m := range s.Moves {
+			if p.Kind == placement.KindMoveHeld && m.IsRequested() && slices.Contains(p.Shards, m.Shard) {
+				f.Advice = []string{"It goes on by itself once that is safe. To give it up:"}
+				f.Command = command(r, fmt.Sprint("vertebra cluster cancel ", m.Shard))
+			}
 		}
 		if n, known := s.Node(p.Node); known && !n.Up && n.State != placement.Removed && len(p.Shards) == 0 && !advised[n.ID] {
 			advised[n.ID] = true

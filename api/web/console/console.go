@@ -46,7 +46,8 @@ type Config struct {
 	Metrics prometheus.Gatherer
 	// Ready returns an error if the node is not accepting requests.
 	Ready func() error
-	Node  string
+	// Node is this node's ID, and Address the one at which its admin port listens.
+	Node, Address string
 	// Sandbox is set if any caller can get a token. Gateway is set if a gateway authenticates callers instead.
 	Sandbox, Gateway bool
 }
@@ -58,6 +59,7 @@ type Console struct {
 	pages  web.Templates
 	meter  meter
 	gauges gauges
+	others otherConsoles
 	// changes and resends make a form that is sent twice act once.
 	changes web.Outcomes[attempt]
 	resends web.Outcomes[resent]
@@ -125,6 +127,7 @@ func (c *Console) page(r *http.Request, title, current string, body any) web.Pag
 		p.Links = append(p.Links, web.Link{Text: "Record view", URL: url + "/records/"},
 			web.Link{Text: "Manual", URL: url + "/manual"})
 	}
+	p.Others = c.others.links(r)
 	if c.config.Sandbox {
 		p.Place = "Sandbox: " + p.Place
 	}

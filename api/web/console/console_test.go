@@ -304,3 +304,39 @@ func TestChangeAppliesOnceAndOnlyToItsDryRun(t *testing.T) {
 		}
 	}
 }
+
+func TestALetterThatFailsAgainIsReported(t *testing.T) {
+	c := New(Config{Admin: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.FormValue("from") == "second" {
+			fmt.Fprint(w, `{"letters":[{"id":"1","reason":"delivering: cluster: none deliverable: no such mailbox"},{"id":"3"}]}`)
+		}
+	})})
+	w, r := httptest.NewRecorder(), httptest.NewRequest("POST", lettersPath+"?from=second", strings.NewReader("id=1&id=2"))
+	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	c.ServeHTTP(w, r)
+	page := pageOf(t, c, w.Header().Get("Location"))
+	for _, want := range []string{"1 letter failed again.</b> <bdi>No such mailbox.", "The delivery is on its way", "data-every"} {
+		if !strings.Contains(page, want) {
+			t.Errorf("no %q in %s", want, page)
+		}
+	}
+}
+
+func TestOtherConsolesStayKnownWhenTheirNodesAreSilent(t *testing.T) {
+	s := statusOf(t, 2, 0)
+	for i := range s.Nodes {
+		s.Nodes[i].Addresses.Peer = fmt.Sprintf("host%d:7000", i+1)
+	}
+	c, summaries := consoleOf(s), map[string]json.RawMessage{}
+	for node, address := range map[string]string{"n1": "[::]:7071", "n2": "127.0.0.1:7072", "n3": "[::]:7073"} {
+		summaries[node] = New(Config{Address: address}).Summary()
+	}
+	c.config.Summaries = func(context.Context) map[string]json.RawMessage { return summaries }
+	for _, path := range []string{Path, Path, changePath} {
+		const want = `consoles: <a href="http://host1:7071/console/">n1</a>, n2 (127.0.0.1:7072 on host2).<`
+		if page := pageOf(t, c, path); !strings.Contains(page, want) {
+			t.Errorf("%s: %s", path, page[strings.Index(page, "<footer"):])
+		}
+		clear(summaries)
+	}
+}

@@ -5,9 +5,11 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"vertebra/api/web"
+	"vertebra/cluster"
 )
 
 const (
@@ -16,6 +18,8 @@ const (
 	lettersPerPage = 50
 	// maxLateWebhooks is about how many webhooks the page lists.
 	maxLateWebhooks = 100
+	// resendRest is how long an unused page follows a resend. Each update is an entry in the audit log.
+	resendRest = time.Minute
 )
 
 type deadLetter struct{ ID, Kind, Workflow, EventType, Since, Reason, Command string }
@@ -53,9 +57,10 @@ func (c *Console) lateWebhooks(r *http.Request) (late []lateWebhook, complete bo
 
 // resent is the result of sending dead letters again. Failure is the response for the first that was not sent, if any.
 type resent struct {
+	IDs []string
 	// Gone counts the letters that had already been resent or discarded.
-	Count, Gone int
-	Failure     *web.Response
+	Gone    int
+	Failure *web.Response
 }
 
 // resend sends the form's letters again, and stops at the first that fails.
@@ -63,7 +68,7 @@ func (c *Console) resend(r *http.Request) (result resent) {
 	for _, id := range r.PostForm["id"] {
 		switch resp := c.call(web.Detached(r), "/admin/v1/events/resend", map[string]string{"id": id}, nil); {
 		case resp.OK():
-			result.Count++
+			result.IDs = append(result.IDs, id)
 		case resp.Status == http.StatusNotFound:
 			result.Gone++
 		default:
@@ -80,15 +85,22 @@ func (c *Console) deadLetters(w http.ResponseWriter, r *http.Request) {
 		id := web.ConfirmationOf(r).RequestID
 		switch result := c.resends.Once(id, func() resent { return c.resend(r) }); {
 		case result.Failure == nil:
-			http.Redirect(w, r, lettersPath+"?sent="+id, http.StatusSeeOther)
-		case result.Count == 0:
+			// A letter that fails again keeps its ID, and so returns to the page that it was on.
+			next := url.Values{"sent": {id}, "from": {r.URL.Query().Get("from")}}
+			http.Redirect(w, r, lettersPath+"?"+next.Encode(), http.StatusSeeOther)
+		case len(result.IDs) == 0:
 			c.notice(w, r, result.Failure.Status, "The dead letter was not sent again", result.Failure.Reason())
 		default:
-			c.notice(w, r, result.Failure.Status, "Only "+strconv.Itoa(result.Count)+" of the dead letters were sent again", result.Failure.Reason())
+			c.notice(w, r, result.Failure.Status, "Only "+strconv.Itoa(len(result.IDs))+" of the dead letters were sent again", result.Failure.Reason())
 		}
 		return
 	}
-	c.pages.Render(w, http.StatusOK, "letters", c.page(r, "Dead letters", lettersPath, c.readLetters(r)))
+	body := c.readLetters(r)
+	page := c.page(r, "Dead letters", lettersPath, body)
+	if body.Pending > 0 { // a delivery is tried after the response to its resend
+		page.Every, page.Rest = updateEvery, resendRest
+	}
+	c.pages.Render(w, http.StatusOK, "letters", page)
 }
 
 // lettersPage is the body of the page "letters".
@@ -101,24 +113,32 @@ type lettersPage struct {
 	Next        string
 	Webhooks    []lateWebhook
 	AllWebhooks bool
-	Sent        resent
-	Command     string
+	// Sent is the operator's latest resend. Returned has the reason of each of its letters that is in the list again,
+	// and Pending counts the others.
+	Sent     resent
+	Returned []string
+	Pending  int
+	Command  string
 }
 
 func (c *Console) readLetters(r *http.Request) lettersPage {
 	from := r.URL.Query().Get("from")
 	query := url.Values{"limit": {strconv.Itoa(lettersPerPage)}, "from": {from}}
+	sent, _ := c.resends.Find(r.URL.Query().Get("sent")) // before the list, which must not precede the resend
 	p := lettersPage{Answer: c.call(r, "/admin/v1/events/dead-letters?"+query.Encode(), nil, nil), Continued: from != "",
 		Command: command(r, "vertebra events dead-letters")}
 	for _, l := range p.Answer.Get("letters").Array() {
-		id, to := l.Get("id").Str, l.Get("to").Str
+		id, to, reason := l.Get("id").Str, l.Get("to").Str, letterReason(l.Get("reason").Str)
+		if slices.Contains(sent.IDs, id) {
+			p.Returned = append(p.Returned, reason)
+		}
 		i := slices.IndexFunc(p.Groups, func(g letterGroup) bool { return g.To == to })
 		if i < 0 {
 			i, p.Groups = len(p.Groups), append(p.Groups, letterGroup{To: to})
 		}
 		p.Groups[i].Letters = append(p.Groups[i].Letters, deadLetter{
 			ID: id, Kind: l.Get("kind").Str, Workflow: l.Get("workflow").Str, EventType: l.Get("eventType").Str,
-			Since: time.UnixMicro(l.Get("since").Int()).UTC().Format(time.DateTime), Reason: l.Get("reason").Str,
+			Since: time.UnixMicro(l.Get("since").Int()).UTC().Format(time.DateTime), Reason: reason,
 			Command: command(r, "vertebra events resend "+web.Quote(id)),
 		})
 		p.Count++
@@ -126,7 +146,22 @@ func (c *Console) readLetters(r *http.Request) lettersPage {
 	if next := p.Answer.Get("next").Str; next != "" {
 		p.Next = lettersPath + "?from=" + url.QueryEscape(next)
 	}
-	p.Sent, _ = c.resends.Find(r.URL.Query().Get("sent"))
+	p.Sent, p.Pending = sent, len(sent.IDs)-len(p.Returned)
 	p.Webhooks, p.AllWebhooks = c.lateWebhooks(r)
 	return p
+}
+
+// Causes returns the distinct reasons for which letters have returned.
+func (p lettersPage) Causes() []string {
+	return slices.Compact(slices.Sorted(slices.Values(p.Returned)))
+}
+
+// letterReason returns why a delivery failed, without the errors that only classify the failure for the outbox.
+func letterReason(reason string) string {
+	for _, class := range []error{cluster.ErrNoneDeliverable, cluster.ErrUndeliverable} {
+		if _, cause, found := strings.Cut(reason, class.Error()+": "); found {
+			reason = cause
+		}
+	}
+	return web.Sentence(web.Capital(reason))
 }

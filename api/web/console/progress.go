@@ -16,7 +16,9 @@ type attempt struct {
 	placement.Intent
 	// NewShard is the shard that a split creates.
 	NewShard placement.ShardID
-	Response web.Response
+	// Cancelled is the ID of the move that a cancellation ends.
+	Cancelled uint64
+	Response  web.Response
 	// At is the cluster's time just before the change.
 	At time.Time
 	// seenFinished is set once a status has shown the change's result.
@@ -66,6 +68,8 @@ func (a attempt) progressIn(r *http.Request, s placement.Status) *progress {
 		moving := slices.ContainsFunc(s.Moves, func(one placement.MoveStatus) bool { return one.Move.Shard == a.Shard })
 		hasLeft := a.From == "" || a.Shard == 0 || !holds(a.From) // every node keeps a replica of the control group
 		p.Finished = !moving && hasLeft && (a.To == "" || holds(a.To))
+	case "cancel":
+		p.Finished = !slices.ContainsFunc(s.Moves, func(one placement.MoveStatus) bool { return one.ID == a.Cancelled })
 	case "add":
 		hasSettled := s.Settled || a.seenFinished.Load() // later moves have other causes
 		p.Finished = hasSettled && all(func(n placement.NodeStatus) bool { return n.State == placement.Active })

@@ -139,9 +139,12 @@ func TestSearchFindsEveryPageByItsTitle(t *testing.T) {
 			t.Errorf("%s is not among the first ten results for %q", url, p.title)
 		}
 	}
-	q, _ := x.parseQuery("replace a failed node")
-	if first := x.search(q).Hits[0]; !strings.Contains(first.URL, "RUNBOOK") {
-		t.Errorf("the first result for replacing a node is %s", first.URL)
+	procedure := regexp.MustCompile(`RUNBOOK#(replace-a-failed-node|a-node-is-lost)|cluster#replacing-a-node`)
+	for _, words := range []string{"replace a failed node", "replace a node", "node died", "dead node"} {
+		q, _ := x.parseQuery(words)
+		if first := x.search(q).Hits[0]; !procedure.MatchString(first.URL) {
+			t.Errorf("the first result for %q is %s", words, first.URL)
+		}
 	}
 }
 

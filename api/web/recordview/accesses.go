@@ -123,6 +123,8 @@ func callerOf(event gjson.Result, names organisationNames, number string) string
 	agent := func(system string) gjson.Result { return event.Get(`agent.#(who.identifier.system%"*` + system + `")`) }
 	person, organisation, application := agent("nhs-number"), agent("ods-organization-code"), agent("application")
 	switch signedIn := person.Get("who.identifier.value").Str; {
+	case event.Get(`agent.0.role.#(text=="operator")`).Exists():
+		return "The operators of this service"
 	case person.Exists() && !person.Get(`role.#(text=="proxy")`).Exists():
 		return "You"
 	case signedIn == number:

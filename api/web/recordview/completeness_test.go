@@ -108,13 +108,14 @@ func TestOneChangeDoesNotHideAnother(t *testing.T) {
 
 func TestResultsListEveryReportByDate(t *testing.T) {
 	found := bundleOf(`{"resourceType":"DiagnosticReport","id":"a","conclusion":"Old","effectiveDateTime":"2019-01-01"}`,
+		`{"resourceType":"DiagnosticReport","id":"c","conclusion":"Wrong","status":"entered-in-error"}`,
 		`{"resourceType":"DiagnosticReport","id":"b","conclusion":"Normal","effectiveDateTime":"2025-01-01",
 			"contained":[{"id":"report-2","conclusion":"Critical","effectiveDateTime":"2026-01-01"}]}`)
 	var got []string
 	for _, one := range readResults(web.Response{Status: 200, Body: []byte(found.body)}).Items {
 		got = append(got, one.Detail+" "+one.resultID)
 	}
-	if want := []string{"Critical b", "Normal b", "Old a"}; !slices.Equal(got, want) {
+	if want := []string{"Critical b", "Normal b", "Old a", " c"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

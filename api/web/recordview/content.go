@@ -22,8 +22,41 @@ type contentSearch struct {
 type contentHit struct {
 	Section, Date      string
 	Passages, Cautions []string
-	// If set, URL opens the result with the ID.
-	id, URL string
+	// id is that of the resource, and Links lead to it.
+	id    string
+	Links []web.Link
+}
+
+// sectionPanels has the link to the panel of each section of the search that has one.
+var sectionPanels = map[string]web.Link{
+	"summary":       {Text: "See the summary", URL: "#summary"},
+	"pointers":      {Text: "See records elsewhere", URL: "#pointers"},
+	"vaccinations":  {Text: "See the vaccinations", URL: "#vaccinations"},
+	"prescriptions": {Text: "See the prescriptions", URL: "#prescriptions"},
+	"referrals":     {Text: "See referrals and bookings", URL: "#referrals"},
+	"implants":      {Text: "See the implants", URL: "#implants"},
+}
+
+// linkHits links each hit to its result or documents, or else to its panel. The pointers must have their links. record is
+// the NHS number and the reason, as person takes them.
+func (p *personPage) linkHits(s session, record string) {
+	for i := range p.Content.Items {
+		hit := &p.Content.Items[i]
+		if hit.Section == "results" {
+			hit.Links = []web.Link{{Text: "Open the result", URL: s.seal(resultPath, hit.id+" "+record)}}
+		}
+		for _, one := range p.Pointers.Items {
+			if hit.Section != "pointers" || one.id != hit.id {
+				continue
+			}
+			for _, document := range one.Documents {
+				hit.Links = append(hit.Links, document.Link)
+			}
+		}
+		if link, ok := sectionPanels[hit.Section]; ok && hit.Links == nil {
+			hit.Links = []web.Link{link}
+		}
+	}
 }
 
 // findContent redirects to the record with the submitted search words, which may be empty.

@@ -97,10 +97,13 @@ func exampleSteps(number string) []exampleStep {
 	}
 }
 
-// example signs in as a clinician and opens the chosen example record or else the first, creating it if needed.
+// example signs in as a clinician and opens the chosen example record, creating it if needed. Without a choice it opens
+// the first whose number is still in use.
 func (v *view) example(w http.ResponseWriter, r *http.Request) {
-	chosen := slices.IndexFunc(examplePatients, func(p examplePatient) bool { return p.Number == r.PostFormValue("patient") })
-	patient := examplePatients[max(chosen, 0)]
+	candidates := examplePatients
+	if i := slices.IndexFunc(candidates, func(p examplePatient) bool { return p.Number == r.PostFormValue("patient") }); i >= 0 {
+		candidates = candidates[i : i+1]
+	}
 	r = web.Detached(r)
 	v.making.Lock() // a double click must not create the example twice
 	defer v.making.Unlock()
@@ -108,7 +111,20 @@ func (v *view) example(w http.ResponseWriter, r *http.Request) {
 	if !ok {
 		return
 	}
-	read := v.client(r, clinician).Do(web.Request{Target: patientsPath + "/" + patient.Number})
+	var patient examplePatient
+	var read web.Response
+	for _, patient = range candidates {
+		if read = v.client(r, clinician).Do(readPatient(patient.Number)); !isWithdrawn(read) {
+			break
+		}
+	}
+	if isWithdrawn(read) {
+		v.notice(w, r, http.StatusGone, web.Notice{Heading: "This example’s record was withdrawn",
+			Text: "The NHS number " + web.Number(patient.Number) + " was invalidated, or its patient has a new identity. " +
+				"Nothing leads from the old number to a new one: search for the new name instead.",
+			Next: web.Link{Text: "Choose another example", URL: "/"}})
+		return
+	}
 	if read.Status == http.StatusNotFound && !v.createExample(w, r, patient) {
 		return
 	}

@@ -4,7 +4,6 @@ import (
 	"net/http"
 	"net/url"
 	"path"
-	"time"
 
 	"github.com/tidwall/gjson"
 
@@ -63,7 +62,7 @@ func (o officeRequest) decide(operation string, all ...parameter) (form decision
 	case resp.OK():
 		o.redirect(outcomePath, officeCase{
 			Number: o.Number, Other: o.Other, Practice: o.Practice, Reason: form.Reason, Operation: operation,
-			At: o.Now().Format(time.RFC3339), ID: path.Base(resp.Get(`parameter.#(name=="operation").valueUrl`).Str),
+			ID: path.Base(resp.Get(`parameter.#(name=="operation").valueUrl`).Str),
 		})
 		return form, true
 	case resp.Status == http.StatusUnauthorized:
@@ -88,6 +87,8 @@ type pairPage struct {
 	Form       decisionForm
 	// TwoPeople is set if the back office has recorded that these are different people.
 	TwoPeople bool
+	// Reports says why organisations take the two for one person.
+	Reports []duplicateReport
 	// Merges holds the preview of the merge that keeps each column.
 	Merges [2]string
 	// Undo is set if the two numbers are merged. It leads to the unmerge of one that does not survive.
@@ -111,6 +112,7 @@ func (o officeRequest) pair() {
 		o.link(mergePath, officeCase{Number: second, Other: first, Practice: o.Practice}),
 		o.link(mergePath, officeCase{Number: first, Other: second, Practice: o.Practice}),
 	}}
+	body.Reports = reportsOf(o.api().Do(findIssues(first)), second)
 	if c.OnePatient() {
 		merged := o.Number
 		if merged == first {
@@ -239,6 +241,8 @@ func (o officeRequest) unmerge() {
 type outcomePage struct {
 	officeCase
 	Completed bool
+	// At is the time of the first confirmation, however often the form was sent.
+	At string
 	// Survivor is the number to which Number leads now. It is empty if that could not be read.
 	Survivor                   string
 	Record, Undo, Review, List string
@@ -257,6 +261,7 @@ func (o officeRequest) outcome() {
 	}
 	body := outcomePage{
 		officeCase: o.officeCase, Completed: status.Status == http.StatusOK, Calls: []web.Response{status},
+		At:     status.Get(`parameter.#(name=="decided").valueInstant`).Str,
 		Record: o.session.seal(personPath, o.Number), Undo: o.link(unmergePath, officeCase{Number: o.Number}),
 		Review: o.link(reviewPath, officeCase{Number: o.Number, Reason: o.Reason}),
 	}

@@ -12,7 +12,7 @@ import (
 // pointer describes a record that is held elsewhere.
 type pointer struct {
 	Type, Description, Custodian, Date string
-	custodianCode                      string
+	id, custodianCode                  string
 	// Status is empty for a final document. From and Until bound the time that it covers.
 	Status, From, Until string
 	// Contacts are the addresses of public contact pages, which the retrieval proxy does not serve.
@@ -26,8 +26,8 @@ type pointer struct {
 // them.
 func readPointer(reference gjson.Result) pointer {
 	p := pointer{
-		custodianCode: reference.Get("custodian.identifier.value").Str,
-		Type:          web.Concept(reference.Get("type")), Custodian: web.Organisation(reference.Get("custodian")),
+		id: reference.Get("id").Str, custodianCode: reference.Get("custodian.identifier.value").Str,
+		Type: web.Concept(reference.Get("type")), Custodian: web.Organisation(reference.Get("custodian")),
 		Date: cmp.Or(reference.Get("content.0.attachment.creation").Str, reference.Get("date").Str),
 	}
 	switch status := reference.Get("docStatus").Str; status {

@@ -92,7 +92,7 @@ func (v *view) person(w http.ResponseWriter, r *http.Request, s session, about s
 	if !read.OK() {
 		n := web.Notice{Heading: "The record could not be read just now", Text: read.Reason(), Calls: []web.Response{read}}
 		switch {
-		case read.Get("issue.0.details.coding.0.code").Str == "INVALIDATED_RESOURCE":
+		case isWithdrawn(read):
 			n.Heading, n.Text = "This record was withdrawn", "The NHS number "+web.Number(asked)+" must not be used any more. Search by name and birth date."
 		case read.Status == http.StatusNotFound:
 			n.Heading, n.Text = "No person has this NHS number", web.Number(asked)+" is well formed, but is not on record. Search by name and birth date."
@@ -140,9 +140,15 @@ func (v *view) person(w http.ResponseWriter, r *http.Request, s session, about s
 	p.nameOrganisations()
 	p.linkDocuments(s, about)
 	p.linkResults(s, about)
+	p.linkHits(s, about)
 	p.Newborn = readNewbornResults(client, p.Patient)
 	p.Read, p.Timeline = append(p.Read, p.Issues.Calls...), p.timeline()
 	v.pages.Render(w, http.StatusOK, "person", v.livePage(r, "A person’s record", p))
+}
+
+// isWithdrawn reports whether the read of a Patient has found that the NHS number is invalidated.
+func isWithdrawn(read web.Response) bool {
+	return read.Get("issue.0.details.coding.0.code").Str == "INVALIDATED_RESOURCE"
 }
 
 // livePage returns the layout data for a part of a record that updates itself.

@@ -78,14 +78,18 @@ func readResults(resp web.Response) panel[registryEntry] {
 	for _, first := range resp.Resources("DiagnosticReport") {
 		for _, r := range append([]gjson.Result{first}, first.Get("contained").Array()...) {
 			flag := web.Extension(r, "worst-flag").Get("valueCodeableConcept")
-			p.Items = append(p.Items, registryEntry{
+			one := registryEntry{
 				Name: web.Concept(r.Get("code")), Status: inWords(r.Get("status").Str), resultID: first.Get("id").Str,
 				Date: cmp.Or(r.Get("effectiveDateTime").Str, r.Get("effectivePeriod.start").Str, r.Get("issued").Str,
 					first.Get("meta.lastUpdated").Str),
 				Tests:  web.Join("; ", web.Texts(r.Get("result.#.display"))...),
 				Detail: web.Join("; ", r.Get("conclusion").Str, concepts(r.Get("conclusionCode"))),
 				Flag:   flag.Get("text").Str, Critical: flag.Get("coding.0.code").Str == "AA",
-			})
+			}
+			if r.Get("status").Str == "entered-in-error" { // no user may act on its findings
+				one.Detail, one.Flag, one.Critical = "", "", false
+			}
+			p.Items = append(p.Items, one)
 		}
 	}
 	slices.SortStableFunc(p.Items, func(a, b registryEntry) int { return newerFirst(a.Date, b.Date) })

@@ -34,11 +34,6 @@ func (p *personPage) linkResults(s session, record string) {
 			}
 		}
 	}
-	for i, hit := range p.Content.Items {
-		if hit.Section == "results" {
-			p.Content.Items[i].URL = s.seal(resultPath, hit.id+" "+record)
-		}
-	}
 }
 
 // result shows a laboratory's document. about is its ID, a space and the record that it was opened from. That record may

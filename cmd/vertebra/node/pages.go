@@ -43,7 +43,7 @@ func (s Settings) recordView(api, operator http.Handler, with Deps, over backend
 func (s Settings) mountConsole(admin *AdminServer, metrics prometheus.Gatherer) *console.Console {
 	c := console.New(console.Config{
 		Admin: admin.Mux, Metrics: metrics, Ready: admin.Cluster.ready,
-		Node: s.NodeID, Sandbox: s.Access == AccessSandbox, Gateway: s.Access == AccessGateway,
+		Node: s.NodeID, Address: admin.Address(), Sandbox: s.Access == AccessSandbox, Gateway: s.Access == AccessGateway,
 		Preview: func(intent placement.Intent) (placement.Forecast, error) {
 			operator, err := admin.Cluster.attached()
 			if err != nil {

@@ -65,7 +65,8 @@ function substitute(given, text) {
 }
 
 // send makes the request of a form, shows the answer and the same request for curl, and returns the status.
-async function send({ path, method, operation, fields, body, type, step, given, output }) {
+// If findsVersion is set, it reads the resource first, for its If-Match.
+async function send({ path, method, operation, fields, body, type, step, given, output, findsVersion }) {
   const query = new URLSearchParams(), headers = {};
   let mailbox = '', isExample = true;
   path = pathOf(path, fields);
@@ -78,6 +79,11 @@ async function send({ path, method, operation, fields, body, type, step, given, 
   }
   const credentials = await authorization(operation, step?.persona, mailbox);
   if (credentials) headers.Authorization = credentials;
+  if (findsVersion && !versions.has(path)) {
+    const { Authorization } = headers, name = Object.keys(headers).find(name => name.toLowerCase() === 'if-match');
+    const current = await fetch(path, { headers: { ...(Authorization && { Authorization }), 'X-Request-ID': uuid() }, cache: 'no-store' });
+    if (current.ok && current.headers.has('ETag')) versions.set(path, headers[name] = current.headers.get('ETag'));
+  }
   let sent = body?.value;
   if (body) headers['Content-Type'] = type;
   if (type === formType) sent = sent.trim();
@@ -157,7 +163,9 @@ function form(api, path, method, operation) {
     output.replaceChildren(make('p', { class: 'quiet' }, 'Sending…'));
     unsettled = true;
     try {
-      unsettled = await send({ path, method, operation, fields, body, type, step: steps[choice.selectedIndex], given, output }) >= 500;
+      // An example's version is that of a new sandbox. Elsewhere, only the reader can know which version they have seen.
+      const findsVersion = sandbox && ifMatch?.value && !ownVersion && api.paths[path].get;
+      unsettled = await send({ path, method, operation, fields, body, type, step: steps[choice.selectedIndex], given, output, findsVersion }) >= 500;
     } catch (error) {
       const advice = requestID ? 'Send repeats this request with the same ID.' : 'The request may have taken effect.';
       output.replaceChildren(make('p', { class: 'bad', role: 'alert' }, `No answer: ${error.message}. ${advice}`));
