@@ -14,16 +14,16 @@ import (
 )
 
 const (
-	// recordTimeout limits one attempt to record erasures at a destination.
+	// recordTimeout limits one attempt to write to a destination.
 	recordTimeout = 20 * time.Second
 	// recordRetry is the number of paces before a failed attempt is repeated.
 	recordRetry = 10
 )
 
-// erasureRecorder copies the register of erasures to every archive in which the cluster has a backup. It runs on the leader
-// of the control group, and its progress is in the list of destinations. It writes to an archive without a claim, because
-// each erasure has an object of its own, whose content never changes.
-type erasureRecorder struct {
+// recorder copies the registers of erasures and of protections to every archive in which the cluster has a backup. It runs
+// on the leader of the control group, and its progress is in the list of destinations. It writes to an archive without a
+// claim, because the name of each object determines its content.
+type recorder struct {
 	service *Service
 	// busy is set while a goroutine writes to the archives.
 	busy atomic.Bool
@@ -38,6 +38,8 @@ type erasureState struct {
 	// newest is the log index of the newest erasure, or 0.
 	newest       uint64
 	destinations []record.ErasureDestination
+	// unprotected has the archives that lack a protection.
+	unprotected []string
 	// reapplying reports that a restore's erasures have not all been applied. unarmed is a list of them without a timer.
 	reapplying bool
 	unarmed    record.Record
@@ -77,7 +79,19 @@ func (s *Service) erasureState() (state erasureState, err error) {
 			}
 		}
 		state.destinations, _, err = readRecord[[]record.ErasureDestination](v, record.ErasureDestinationsKey())
-		return cmp.Or(headErr, uncheckedErr, err)
+		if err := cmp.Or(headErr, uncheckedErr, err); err != nil {
+			return err
+		}
+		for _, d := range state.destinations {
+			lacks, err := lacksProtection(v, d)
+			if err != nil {
+				return err
+			}
+			if lacks && d.Forgotten.IsZero() {
+				state.unprotected = append(state.unprotected, d.Archive)
+			}
+		}
+		return nil
 	})
 	return state, err
 }
@@ -98,16 +112,20 @@ func (e erasureState) risks() (risks []string) {
 			"): erase them again, and then run vertebra erasure checked")
 	}
 	for _, d := range e.destinations {
-		if e.isBehind(d) && d.Problem != "" {
-			risks = append(risks, fmt.Sprintf("an erasure is not recorded in %s, so a restore from there would undo it: %s",
-				d.Archive, d.Problem))
+		const risk = "%s is not recorded in %s, so a restore from there would undo it: %s"
+		switch {
+		case d.Problem == "":
+		case e.isBehind(d):
+			risks = append(risks, fmt.Sprintf(risk, "an erasure", d.Archive, d.Problem))
+		case slices.Contains(e.unprotected, d.Archive):
+			risks = append(risks, fmt.Sprintf(risk, "a restriction, opt-out or revocation", d.Archive, d.Problem))
 		}
 	}
 	return risks
 }
 
 // step does the leader's work for one pace. It waits for the control group, but never for an archive.
-func (r *erasureRecorder) step(life context.Context, p Plan) error {
+func (r *recorder) step(life context.Context, p Plan) error {
 	s := r.service
 	ctx, cancel := context.WithTimeout(life, probeTimeout)
 	defer cancel()
@@ -115,8 +133,11 @@ func (r *erasureRecorder) step(life context.Context, p Plan) error {
 	if err == nil && state.unarmed.Version != 0 {
 		err = r.arm(ctx, state.unarmed)
 	}
-	if err != nil || p.Schedule == nil && p.Last == nil && len(state.destinations) == 0 {
+	if err != nil {
 		return err
+	}
+	if p.Schedule == nil && p.Last == nil && len(state.destinations) == 0 {
+		return r.trim(ctx, "") // a cluster without a backup may have no ID yet
 	}
 	id, err := s.clusterID(ctx)
 	if err != nil {
@@ -126,7 +147,7 @@ func (r *erasureRecorder) step(life context.Context, p Plan) error {
 		return r.update(ctx, func(all *[]record.ErasureDestination) { *all = withDestinations(*all, p, id) })
 	}
 	behind := slices.DeleteFunc(slices.Clone(state.destinations), func(d record.ErasureDestination) bool {
-		return !state.isBehind(d)
+		return !state.isBehind(d) && !slices.Contains(state.unprotected, d.Archive)
 	})
 	if state.newest > 0 {
 		r.checkIfDue(life, p, state)
@@ -139,11 +160,11 @@ func (r *erasureRecorder) step(life context.Context, p Plan) error {
 			}
 		})
 	}
-	return nil
+	return r.trim(ctx, id)
 }
 
 // arm sets the timer of a list of erasures that a restore has written.
-func (r *erasureRecorder) arm(ctx context.Context, list record.Record) error {
+func (r *recorder) arm(ctx context.Context, list record.Record) error {
 	due := []record.Posting{record.Due(r.service.host.Clock.Now())}
 	rule := func(v record.Reader) (record.Mutation, error) {
 		current, _, err := v.Get(list.Key)
@@ -180,7 +201,7 @@ func withDestinations(all []record.ErasureDestination, p Plan, cluster string) [
 	return all
 }
 
-func (r *erasureRecorder) update(ctx context.Context, change func(*[]record.ErasureDestination)) error {
+func (r *recorder) update(ctx context.Context, change func(*[]record.ErasureDestination)) error {
 	return updateRecord(ctx, r.service.router.Update, record.ErasureDestinationsKey(),
 		func(all *[]record.ErasureDestination) error {
 			change(all)
@@ -188,11 +209,16 @@ func (r *erasureRecorder) update(ctx context.Context, change func(*[]record.Eras
 		})
 }
 
-// record writes the erasures that a destination lacks, and stores how far it came.
-func (r *erasureRecorder) record(life context.Context, d record.ErasureDestination) error {
+// record writes what a destination lacks, and stores how far it came.
+func (r *recorder) record(life context.Context, d record.ErasureDestination) error {
 	writing, cancel := context.WithTimeout(life, recordTimeout)
 	defer cancel()
-	reached, failed := r.write(writing, d)
+	reached := d
+	failed := r.write(writing, &reached)
+	reached.Problem = ""
+	if failed != nil {
+		reached.Problem = failed.Error()
+	}
 	ctx, cancel := context.WithTimeout(life, probeTimeout)
 	defer cancel()
 	return errors.Join(failed, r.update(ctx, func(all *[]record.ErasureDestination) {
@@ -200,18 +226,15 @@ func (r *erasureRecorder) record(life context.Context, d record.ErasureDestinati
 		if at < 0 {
 			return // an operator or another leader has changed it
 		}
-		(*all)[at].Index, (*all)[at].Problem = reached, ""
-		if failed != nil {
-			(*all)[at].Problem = failed.Error()
-		}
+		(*all)[at] = reached
 	}))
 }
 
-// write writes erasures in the order of the log, and returns the index up to which the destination has all of them.
-func (r *erasureRecorder) write(ctx context.Context, d record.ErasureDestination) (reached uint64, _ error) {
+// write writes erasures in the order of the log, and then protections. It advances the progress in d.
+func (r *recorder) write(ctx context.Context, d *record.ErasureDestination) error {
 	at, err := r.service.open(ctx, d.Archive)
 	if err != nil {
-		return d.Index, err
+		return err
 	}
 	exists, err := at.Exists(ctx)
 	if err == nil && !exists {
@@ -221,23 +244,22 @@ func (r *erasureRecorder) write(ctx context.Context, d record.ErasureDestination
 		_, err = r.service.owner.checkOwner(ctx, at, false)
 	}
 	if err != nil {
-		return d.Index, err
+		return err
 	}
 	all, err := r.service.register()
 	if err != nil {
-		return d.Index, err
+		return err
 	}
-	reached = d.Index
 	for _, e := range all {
-		if e.Index <= reached {
+		if e.Index <= d.Index {
 			continue
 		}
 		if err := at.PutErasure(ctx, e.Erasure); err != nil {
-			return reached, err
+			return err
 		}
-		reached = e.Index
+		d.Index = e.Index
 	}
-	return reached, nil
+	return r.writeProtections(ctx, at, d)
 }
 
 // register returns the erasures in this node's replica of the control group.

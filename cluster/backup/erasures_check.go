@@ -16,7 +16,7 @@ const (
 )
 
 // checkIfDue starts a check of the destinations that are thought to have every erasure.
-func (r *erasureRecorder) checkIfDue(life context.Context, p Plan, state erasureState) {
+func (r *recorder) checkIfDue(life context.Context, p Plan, state erasureState) {
 	s, newest := r.service, time.Time{}
 	if p.Last != nil {
 		newest = p.Last.Time
@@ -37,7 +37,7 @@ func (r *erasureRecorder) checkIfDue(life context.Context, p Plan, state erasure
 
 // check reads some records at a destination, from a position in the register. If one is missing or corrupt, it sets the
 // destination's progress back, so that the status warns until the record has been written again.
-func (r *erasureRecorder) check(life context.Context, d record.ErasureDestination, first int) error {
+func (r *recorder) check(life context.Context, d record.ErasureDestination, first int) error {
 	ctx, cancel := context.WithTimeout(life, recordTimeout)
 	defer cancel()
 	at, err := r.service.open(ctx, d.Archive)

@@ -80,15 +80,15 @@ func New(node *control.Control, config Config) *Service {
 	return s
 }
 
-// Run keeps a run going for each archive in the plan, and records erasures, while this node leads the control group. It
-// returns when ctx is done.
+// Run keeps a run going for each archive in the plan, and records erasures and protections, while this node leads the
+// control group. It returns when ctx is done.
 func (s *Service) Run(ctx context.Context) {
 	s.host.Background.Run(func() {
 		for err := s.submitRecovered(ctx); err != nil && s.wait(ctx, s.pace); err = s.submitRecovered(ctx) {
 			s.host.Log.Info("cannot apply the erasures of a recovery yet", "error", err)
 		}
 	})
-	erasures := &erasureRecorder{service: s}
+	erasures := &recorder{service: s}
 	for s.wait(ctx, s.pace) {
 		var wanted []string
 		if r := s.router.ShardByID(0).Local(); r != nil && r.Established() {

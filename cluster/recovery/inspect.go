@@ -51,6 +51,8 @@ type SurvivingShard struct {
 	// VoterCount is the shard's number of voters. Voters lists those that are still members of the cluster.
 	VoterCount int `json:"Seats"`
 	Voters     []string
+	// low and high delimit the replica's slots.
+	low, high record.Slot
 }
 
 // nextEra returns the first era after a loss that no shard has used.
@@ -115,6 +117,7 @@ func inspectStore(store *storage.Store) (r SurvivingState, err error) {
 				return r, fmt.Errorf("cluster: shard %d: %w", id, err)
 			}
 			surviving = SurvivingShard{Shard: id, Missing: !end.Complete || unfit[id], Term: end.Term, Last: end.Last, CompleteTo: end.CommittedAt}
+			surviving.low, surviving.high = state.Bounds().Low, state.Bounds().High
 			if applied := time.UnixMicro(state.Time()); applied.After(end.CommittedAt) {
 				surviving.CompleteTo = applied
 			}

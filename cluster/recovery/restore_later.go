@@ -21,7 +21,9 @@ import (
 type LaterChanges struct {
 	// Sources are compared in order: first the restored cluster itself, then its successors.
 	Sources []LaterSource
-	Tables  []TableComparison
+	// Recorded has, for each of those clusters by its ID, the protections that follow its newest point in time.
+	Recorded map[string][]record.Protection
+	Tables   []TableComparison
 	// Omissions describe, for the operator, the later data whose protections are not reapplied. Restore adds the shards
 	// that it cannot read in full.
 	Omissions []string
@@ -56,6 +58,13 @@ func (r RestoreOptions) compareLater(ctx context.Context, states []*storage.Shar
 	if r.Later == nil {
 		return nil
 	}
+	// The protections of each cluster precede those of its successors.
+	own := r.Moment.Backup.Cluster
+	if len(r.Later.Sources) == 0 || r.Later.Sources[0].Moment.Backup.Cluster != own {
+		if err := r.reapplyRecorded(ctx, own, states); err != nil {
+			return err
+		}
+	}
 	for _, source := range r.Later.Sources {
 		for _, s := range source.Moment.Cut.Shards {
 			if !r.overlaps(s, states) {
@@ -68,6 +77,9 @@ func (r RestoreOptions) compareLater(ctx context.Context, states []*storage.Shar
 			if err != nil {
 				return fmt.Errorf("shard %d as it was at %s: %w", s.Shard, archive.Stamp(source.Moment.Cut.Time), err)
 			}
+		}
+		if err := r.reapplyRecorded(ctx, source.Moment.Backup.Cluster, states); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -101,6 +113,12 @@ func (r RestoreOptions) compareIntact(
 
 func (l *LaterChanges) omit(format string, args ...any) {
 	l.Omissions = append(l.Omissions, fmt.Sprintf(format, args...))
+}
+
+// omitAfterLimit records once that a cluster has changes after the limit of the restore.
+func (l *LaterChanges) omitAfterLimit(cluster string) {
+	l.omit("cluster %s after %s, which is the limit of this restore", cluster, archive.Stamp(l.until))
+	l.Omissions = slices.Compact(l.Omissions)
 }
 
 func sharesSlots(a, b archive.ShardCut) bool { return a.Low <= b.High && b.Low <= a.High }
@@ -138,7 +156,7 @@ func (r RestoreOptions) compareSlots(
 func (r RestoreOptions) compare(
 	ctx context.Context, c *TableComparison, later *storage.View, slots archive.ShardCut, since time.Time, states []*storage.Shard,
 ) error {
-	cuts, old := r.Moment.Cut.Shards, since.UnixMicro()
+	old := since.UnixMicro()
 	records := []iter.Seq2[record.Record, error]{later.Records(c.Table, slots.Low, slots.High)}
 	if slots.Shard == 0 {
 		restored, err := states[0].View(states[0].AppliedIndex())
@@ -156,34 +174,39 @@ func (r RestoreOptions) compare(
 			if now.Version != 0 && now.Time < old {
 				continue
 			}
-			slot := now.Key.Subject.Slot()
-			at := slices.IndexFunc(cuts, func(s archive.ShardCut) bool { return s.Low <= slot && slot <= s.High })
-			if at < 0 {
-				return fmt.Errorf("%w: the cut has no shard with slot %d", archive.ErrDamaged, slot)
-			}
-			if states[at] == nil {
-				continue
-			}
-			made, err := r.amender.apply(states[at], cuts[at].Index, func(restored *storage.View) (record.Mutation, error) {
-				was, _, err := restored.Get(now.Key)
-				if err != nil || was.Version == now.Version && was.Time == now.Time && bytes.Equal(was.Body, now.Body) {
-					return record.Mutation{}, err
-				}
-				c.Changed++
-				if c.Reapply == nil {
-					return record.Mutation{}, nil
-				}
-				return c.Reapply(restored, now)
-			})
-			if err != nil {
+			if err := r.reapply(c, now, states); err != nil {
 				return err
-			}
-			if made {
-				c.Reapplied++
 			}
 		}
 	}
 	return nil
+}
+
+// reapply counts a later version of a record if it differs from the restored one, and reapplies its protection.
+func (r RestoreOptions) reapply(c *TableComparison, now record.Record, states []*storage.Shard) error {
+	cuts, slot := r.Moment.Cut.Shards, now.Key.Subject.Slot()
+	at := slices.IndexFunc(cuts, func(s archive.ShardCut) bool { return s.Low <= slot && slot <= s.High })
+	if at < 0 {
+		return fmt.Errorf("%w: the cut has no shard with slot %d", archive.ErrDamaged, slot)
+	}
+	if states[at] == nil {
+		return nil
+	}
+	made, err := r.amender.apply(states[at], cuts[at].Index, func(restored *storage.View) (record.Mutation, error) {
+		was, _, err := restored.Get(now.Key)
+		if err != nil || was.Version == now.Version && was.Time == now.Time && bytes.Equal(was.Body, now.Body) {
+			return record.Mutation{}, err
+		}
+		c.Changed++
+		if c.Reapply == nil {
+			return record.Mutation{}, nil
+		}
+		return c.Reapply(restored, now)
+	})
+	if made {
+		c.Reapplied++
+	}
+	return err
 }
 
 // deleted yields the keys of the control records that exist in before and not in later.

@@ -36,13 +36,21 @@ import (
 // amendedKey names the stable value of a shard's log that has the checksum of its amendments, once they are complete.
 const amendedKey = "restore/amended"
 
-// Until returns the time of the newest point that the restore reads.
+// Until returns the time of the newest point or recorded protection that the restore reads.
 func (r RestoreOptions) Until() time.Time {
 	until := r.Moment.Cut.Time
 	if r.Later != nil {
 		for _, source := range r.Later.Sources {
 			if source.Moment.Cut.Time.After(until) {
 				until = source.Moment.Cut.Time
+			}
+		}
+		for _, recorded := range r.Later.Recorded {
+			for _, p := range recorded {
+				// Operators pass the result to other nodes in whole milliseconds, so it is rounded up.
+				if at := p.Time.Add(time.Millisecond - 1).Truncate(time.Millisecond); at.After(until) {
+					until = at
+				}
 			}
 		}
 	}
@@ -57,10 +65,17 @@ func (r RestoreOptions) terms() control.RestoreTerms {
 	}
 	slices.Sort(nodes)
 	later := "no later protections"
-	if r.Later != nil && len(r.Later.Sources) > 0 {
+	if r.Later != nil {
 		for _, source := range r.Later.Sources {
 			sources = append(sources, describe(source.Moment))
 		}
+		if len(r.Later.Recorded) > 0 {
+			recorded, _ := json.Marshal(r.Later.Recorded) // they were decoded from JSON
+			digest := sha256.Sum256(recorded)
+			sources = append(sources, fmt.Sprintf("the archive's record (%.6x)", digest[:]))
+		}
+	}
+	if len(sources) > 0 {
 		later = "the protections of " + strings.Join(sources, " and ")
 	}
 	records := sha256.New()

@@ -16,7 +16,7 @@ import (
 
 // FindLater returns the sources of later protections for a restore of m. They are the newest point in time of m's own
 // cluster, unless m was selected as the newest, and those of its successors: the clusters that took over from it by a
-// restore or a recovery. The caller sets Tables.
+// restore or a recovery. It also reads the protections that each has recorded since. The caller sets Tables.
 //
 // A descendant that ran alongside its ancestor is probably a test copy, whose passwords and revocations must not reach
 // production. It is listed as an omission, unless its id is among the confirmed successors.
@@ -25,7 +25,8 @@ import (
 func FindLater(
 	ctx context.Context, a *archive.Archive, m archive.Moment, isNewest bool, confirmed []string, until time.Time,
 ) (*LaterChanges, error) {
-	later, end := &LaterChanges{until: until}, m.Cut.Time
+	later := &LaterChanges{Recorded: map[string][]record.Protection{}, until: until}
+	own, end := m, m.Cut.Time
 	if !isNewest {
 		newest, err := later.newestOf(ctx, a, m.Backup.Cluster)
 		if err != nil {
@@ -33,7 +34,11 @@ func FindLater(
 		}
 		if newest.Cut.Time.After(end) {
 			later.Sources, end = []LaterSource{{newest, end.Add(-maxLeaderSkew)}}, newest.Cut.Time
+			own = newest
 		}
+	}
+	if err := later.findRecorded(ctx, a, own); err != nil {
+		return nil, err
 	}
 	candidates, err := later.candidates(ctx, a, m, confirmed)
 	if err != nil {
@@ -57,6 +62,9 @@ func FindLater(
 		case descends && !alongside, slices.Contains(confirmed, first.Cluster):
 			later.Sources = append(later.Sources, LaterSource{newest, slices.MinFunc([]time.Time{created, end}, time.Time.Compare)})
 			end = newest.Cut.Time
+			if err := later.findRecorded(ctx, a, newest); err != nil {
+				return nil, err
+			}
 		case descends:
 			later.omit("cluster %s, a copy that ran alongside this one: "+advice, first.Cluster)
 		default: // unrelated, damaged, or restored by a release that recorded no ancestors
@@ -110,7 +118,7 @@ func (l *LaterChanges) newestOf(ctx context.Context, a *archive.Archive, cluster
 	}
 	m, _, err = a.Cluster(cluster).NewestIntact(ctx, l.until, func(archive.ShardCut) bool { return false })
 	if tooNew {
-		l.omit("cluster %s after %s, which is the limit of this restore", cluster, archive.Stamp(l.until))
+		l.omitAfterLimit(cluster)
 	} else {
 		l.omit("cluster %s after %s, which cannot be read: %v", cluster, archive.Stamp(m.Cut.Time), damage)
 	}

@@ -55,14 +55,17 @@ func UncheckedErasuresKey() Key {
 	return Key{Subject: ControlPrefix + "erasures/unchecked", Table: Erasures}
 }
 
-// ErasureDestination is an archive in which the cluster has stored a backup, and therefore records every erasure.
+// ErasureDestination is an archive in which the cluster has stored a backup, and therefore records every erasure and
+// every [Protection].
 type ErasureDestination struct {
 	Archive string `json:"archive"`
 	// Cluster is the ID of the cluster that used it. A restored cluster has another ID, and drops the destination.
 	Cluster string `json:"cluster"`
 	// Index is the log index of the newest erasure that the archive has. It has all earlier ones too.
 	Index uint64 `json:"index,omitempty"`
-	// Problem is the error of the last attempt to record one.
+	// Protections identifies the newest entry of [ProtectionRegister] that the archive has, with all earlier ones.
+	Protections string `json:"protections,omitempty"`
+	// Problem is the error of the last attempt to write to the archive.
 	Problem string `json:"problem,omitempty"`
 	// If set, Forgotten is when an operator declared the archive gone. A later backup there undoes that.
 	Forgotten time.Time `json:"forgotten,omitzero"`

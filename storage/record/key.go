@@ -313,9 +313,12 @@ const (
 	// PatientLists holds a patient's memberships of the lists of applications, with the list in Rest. In the control group
 	// it holds the names of each application's lists.
 	PatientLists Table = 159
+	// Protections holds a note of each [Protection] under the subject of its record, with a digest of the record's key in
+	// Rest, and then the protection itself under [ProtectionRegister].
+	Protections Table = 160
 	// LastTable is the highest table owned by a service. A node serves remote reads only for tables up to its own
 	// release's LastTable, so a higher table would appear empty during a rolling upgrade.
-	LastTable = PatientLists
+	LastTable = Protections
 
 	// OutboxCursors holds the position of the last event that a shard's outbox has delivered. Subject is internal to
 	// the shard; Rest is empty. This table and the next five belong to package cluster.

@@ -56,7 +56,7 @@ const (
 // IsCollection reports whether the subject holds many unrelated records, so that its transactions rarely conflict and
 // may run concurrently.
 func (s Subject) IsCollection() bool {
-	return s == SubscriptionRegistry || strings.HasPrefix(string(s), ContentPrefix) ||
+	return s == SubscriptionRegistry || s == ProtectionRegister || strings.HasPrefix(string(s), ContentPrefix) ||
 		strings.HasPrefix(string(s), MailboxPrefix) || strings.HasPrefix(string(s), NoncesPrefix)
 }
 

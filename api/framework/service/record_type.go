@@ -40,6 +40,8 @@ type RecordType struct {
 	// If set, Reapply preserves changes that a point-in-time restore must not undo. Reapplied describes them.
 	Reapply   Protection
 	Reapplied string
+	// If set, ReapplyReads reduces a record to the part that Reapply reads, so that an archive gains nothing else with it.
+	ReapplyReads func(record.Record) (record.Record, error)
 }
 
 // RecallSource describes how a recall reads a table.

@@ -10,6 +10,7 @@ import (
 	"vertebra/api/framework/txn"
 	"vertebra/cluster"
 	"vertebra/cluster/background"
+	"vertebra/cluster/versions"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
@@ -182,4 +183,20 @@ func ViewFunc(c Cluster, f cluster.Freshness) people.ViewFunc {
 func Update(ctx context.Context, c Cluster, subject record.Subject, fn txn.Func) error {
 	_, err := c.Update(ctx, subject, record.RequestID{}, txn.Rule(subject, fn))
 	return err
+}
+
+// UpdateProtected is like Update, for records of the given types, whose protections must outlive a restore.
+func UpdateProtected(
+	ctx context.Context, c Cluster, subject record.Subject, types service.ProtectedTables, fn txn.Func,
+) error {
+	now := c.Now()
+	return Update(ctx, c, subject, func(tx *txn.Tx) error {
+		if err := fn(tx); err != nil {
+			return err
+		}
+		if !c.Supports(versions.Release11) {
+			return nil
+		}
+		return types.Note(tx, now)
+	})
 }

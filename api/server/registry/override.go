@@ -14,7 +14,6 @@ import (
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
-	"vertebra/api/server/backend"
 	"vertebra/cluster"
 	"vertebra/storage/record"
 )
@@ -99,7 +98,7 @@ func (r Registry) setOverride(ctx context.Context, _ url.Values, body io.Reader)
 	sent.Since = r.Cluster.Now().UTC().Truncate(time.Second)
 	key := overrideKey(sent.Application)
 	var next Override
-	err := backend.Update(ctx, r.Cluster, key.Subject, func(tx *txn.Tx) error {
+	err := r.update(ctx, key, func(tx *txn.Tx) error {
 		stored, version, err := overrideTable.Get(tx, key)
 		next = sent
 		if change.Rules == nil {

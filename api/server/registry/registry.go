@@ -100,5 +100,6 @@ func (r Registry) drop(ctx context.Context, key record.Key) error {
 
 // update runs a transaction that changes a registration.
 func (r Registry) update(ctx context.Context, key record.Key, change txn.Func) error {
-	return backend.Update(ctx, r.Cluster, key.Subject, withRevocations(change))
+	protected := service.Protected(r.Systems.RecordTypes()...)
+	return backend.UpdateProtected(ctx, r.Cluster, key.Subject, protected, withRevocations(change))
 }

@@ -101,11 +101,12 @@ func (r *Register) Store(ctx context.Context, c backend.Cluster) error {
 	const timeout = 10 * time.Second
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+	protected := service.Protected(RecordType())
 	for r.Unstored() > 0 && ctx.Err() == nil {
 		now := c.Now()
 		batch := r.nextBatch(now)
 		var stored []record.Write
-		err := backend.Update(ctx, c, subject, txn.Repeatable(func(tx *txn.Tx) (err error) {
+		err := backend.UpdateProtected(ctx, c, subject, protected, txn.Repeatable(func(tx *txn.Tx) (err error) {
 			stored, err = mergeInto(tx, batch, now)
 			return err
 		}))

@@ -22,7 +22,7 @@ func (s *server) recordTypes() []service.RecordType {
 			AfterUnmerge: dropInheritedDeaths,
 		},
 		Visibility: Visibility(), Export: Exported(), Part: recordPart(), Kinds: s.kinds(),
-		Reapply: restrictAgain, Reapplied: "restrictions",
+		Reapply: restrictAgain, Reapplied: "restrictions", ReapplyReads: onlySecurity,
 	}, {
 		Table: people.MergeListTable, Description: "merges of numbers",
 		Retention: service.KeptForEver("an old number must keep leading to its patient"),

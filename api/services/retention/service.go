@@ -2,6 +2,7 @@ package retention
 
 import (
 	"context"
+	"maps"
 	"sync/atomic"
 	"time"
 
@@ -19,7 +20,7 @@ type Config struct {
 	EraseAgain func(*service.Env) func(context.Context, record.Erasure) error
 	// Nodes returns the IDs of the cluster's nodes.
 	Nodes func() []string
-	// Local opens a view that needs no other node. If it is nil, the node cannot have been restored.
+	// Local opens a view that needs no other node. If it is nil, there is no node to back up or restore.
 	Local people.ViewFunc
 }
 
@@ -27,17 +28,23 @@ type server struct {
 	Config
 	env        *service.Env
 	eraseAgain func(context.Context, record.Erasure) error
+	protected  service.ProtectedTables
 	// applied is set once this node has seen that no erasure awaits reapplying.
 	applied atomic.Bool
 }
 
 // New returns the service's module. It has only admin calls.
 func (c Config) New(env *service.Env) service.Module {
-	s := &server{Config: c, env: env, eraseAgain: c.EraseAgain(env)}
+	s := &server{Config: c, env: env, eraseAgain: c.EraseAgain(env), protected: service.Protected(recordTypes()...)}
+	for _, kind := range c.Records {
+		maps.Copy(s.protected, service.Protected(kind.RecordType))
+	}
 	m := service.Module{
 		Name: "retention", Records: recordTypes(),
 		Hooks: service.Hooks{
-			Tasks: map[record.Table]service.Task{record.Erasures: s.restoredTask, record.Retention: s.task},
+			Tasks: map[record.Table]service.Task{
+				record.Erasures: s.restoredTask, record.Retention: s.task, record.Protections: s.protectionTask,
+			},
 			Admin: []service.AdminCall{
 				{Pattern: "GET /admin/v1/retention", Handle: s.showSchedule},
 				{Pattern: "POST /admin/v1/retention", Handle: s.setPeriod},
@@ -50,6 +57,7 @@ func (c Config) New(env *service.Env) service.Module {
 	}
 	if c.Local != nil {
 		m.Hooks.Ready = s.ready
+		m.Hooks.OnMutation = s.noteProtections
 	}
 	return m
 }
@@ -62,6 +70,7 @@ func recordTypes() []service.RecordType {
 			Erasure: service.ErasureLeaves,
 			Remains: "the NHS numbers, those of patients who were once confused with the person, and the time, for ever",
 		}),
+		protectionsType(),
 		{
 			Table: record.Retention, Description: "retention periods, and the progress of their jobs",
 			Retention: service.KeptAsConfiguration(), Reapply: keepLongerPeriods, Reapplied: "longer periods",

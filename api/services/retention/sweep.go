@@ -47,7 +47,7 @@ var sweeps = txn.Table[sweep]{ID: record.Retention}
 // traces returns the declared traces, the urgent ones first.
 func (s *server) traces() []service.Trace {
 	var urgent, others []service.Trace
-	for _, kind := range s.Records {
+	for _, kind := range s.Records.With(nil, recordTypes()...) {
 		for _, t := range kind.Retention.Traces {
 			if t.Urgent {
 				urgent = append(urgent, t)

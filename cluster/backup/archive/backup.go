@@ -74,8 +74,9 @@ const (
 
 // Names that do not match, such as drafts and files left by other tools, are ignored.
 var (
-	idPattern      = regexp.MustCompile(`^\d{8}T\d{6}Z-[a-z0-9]{4}$`)
-	clusterPattern = regexp.MustCompile(`^[0-9a-f]{1,16}$`)
+	idPattern          = regexp.MustCompile(`^\d{8}T\d{6}Z-[a-z0-9]{4}$`)
+	protectionsPattern = regexp.MustCompile(`^\d{8}T\d{6}Z-[0-9a-f]{32}$`)
+	clusterPattern     = regexp.MustCompile(`^[0-9a-f]{1,16}$`)
 )
 
 // NewID returns an ID for a backup that is requested at the given time.

@@ -67,7 +67,7 @@ type Survey struct {
 	Expiry time.Time
 
 	kept []Backup
-	// markers are obsolete job markers, claims and conflict records.
+	// markers are obsolete job markers, claims, conflict records and objects of protections.
 	markers []string
 	// unreadable is set if a backup's chains are unknown. Unused is then empty.
 	unreadable error
@@ -189,6 +189,13 @@ func (s *Survey) findMarkers(ctx context.Context, c Cluster) error {
 	}
 	for _, epoch := range epochs[:max(0, len(epochs)-keptClaims)] {
 		s.markers = append(s.markers, c.writerName(epoch))
+	}
+	if len(s.kept) > 0 && s.unreadable == nil {
+		contained, err := c.protectionNames(ctx, func(newest time.Time) bool { return isWellBefore(newest, s.kept[0].Time) })
+		if err != nil {
+			return err
+		}
+		s.markers = append(s.markers, contained...)
 	}
 	conflicts, err := c.ids(ctx, "conflicts")
 	for _, id := range conflicts {

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+
+	"vertebra/storage/record"
 )
 
 // putFullBackups writes a backup with its own chain at each of the given minutes.
@@ -115,5 +117,45 @@ func TestPruneRemovesAbandonedJobs(t *testing.T) {
 	checkIntact(t, c, done)
 	if !slices.ContainsFunc(must(c.archive.store.list(ctx, c.ID)), func(i Item) bool { return i.Name == "jobs" }) {
 		t.Error("the jobs directory was removed, and NFS clients would cache its absence")
+	}
+}
+
+func TestProtectionsStayUntilEveryBackupIsLater(t *testing.T) {
+	c := must(Open(t.TempDir(), nil)).Cluster("c1")
+	putFullBackups(t, c, 0, 200, 400)
+	for _, at := range []float64{10, 190, 210, 410} {
+		some := []record.Protection{{Subject: "p", Index: uint64(at), Time: minute(at)}}
+		check(t, errors.Join(c.PutProtections(t.Context(), some), c.PutProtections(t.Context(), some)))
+	}
+	recorded := func() (indexes []uint64) {
+		for _, p := range must(c.Protections(t.Context(), minute(0), func(err error) { t.Error(err) })) {
+			indexes = append(indexes, p.Index)
+		}
+		return indexes
+	}
+	for _, step := range []struct {
+		since float64
+		want  []uint64
+	}{
+		{100, []uint64{10, 190, 210, 410}},
+		{200, []uint64{190, 210, 410}}, // a leader's clock may have been behind at minute 190
+		{400, []uint64{410}},
+	} {
+		must(c.Prune(t.Context(), Retention{Since: minute(step.since)}))
+		if got := recorded(); !slices.Equal(got, step.want) {
+			t.Errorf("since minute %v: got %v, want %v", step.since, got, step.want)
+		}
+	}
+}
+
+func TestAnUnreadableObjectHidesNoOtherProtection(t *testing.T) {
+	c := must(Open(t.TempDir(), nil)).Cluster("c1")
+	for at := range 2 {
+		check(t, c.PutProtections(t.Context(), []record.Protection{{Subject: "p", Time: minute(float64(at))}}))
+	}
+	flipBit(t, c.archive, must(c.protectionNames(t.Context(), minute(0).Equal))[0])
+	skipped := 0
+	if found := must(c.Protections(t.Context(), minute(0), func(error) { skipped++ })); len(found) != 1 || skipped != 1 {
+		t.Errorf("found %d, and skipped %d", len(found), skipped)
 	}
 }

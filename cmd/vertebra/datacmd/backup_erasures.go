@@ -12,6 +12,7 @@ import (
 	"vertebra/cluster/backup"
 	"vertebra/cluster/backup/archive"
 	"vertebra/cluster/recovery"
+	"vertebra/storage/record"
 	"vertebra/storage/sealed"
 )
 
@@ -51,10 +52,10 @@ func findSuccessors(
 	return later
 }
 
-// erasures searches the archives for the erasures that the shards of a data directory may lack.
-func (c archiveCheck) erasures(
+// search searches the archives for the erasures and protections that the shards of a data directory may lack.
+func (c archiveCheck) search(
 	ctx context.Context, out io.Writer, r recovery.SurvivingState, only []cluster.ShardID, keys *sealed.Keyring,
-) (all backup.RecoveredErasures) {
+) (all backup.RecoveredErasures, protections []record.Protection) {
 	var ends []time.Time
 	for _, s := range r.Shards {
 		if len(only) == 0 || slices.Contains(only, s.Shard) {
@@ -82,6 +83,12 @@ func (c archiveCheck) erasures(
 		found := findErasures(ctx, out, a, m, later)
 		all.Erasures = append(all.Erasures, found.Erasures...)
 		all.Unchecked = append(all.Unchecked, found.Unchecked...)
+		lacks := func(p record.Protection) bool { return r.Lacks(p, only) }
+		recorded, err := findProtections(ctx, out, a.Cluster(r.Cluster), all.Since, lacks)
+		if err != nil {
+			printOmissions(out, &recovery.LaterChanges{Omissions: []string{location + ": " + err.Error()}})
+		}
+		protections = append(protections, recorded...)
 		return nil
 	}
 	locations := slices.Concat(r.Archives, r.ErasureArchives)
@@ -101,7 +108,7 @@ func (c archiveCheck) erasures(
 	} else if len(all.Erasures) > 0 {
 		fmt.Fprintf(out, "erasures in the archives to apply again: %d\n", len(all.With(nil)))
 	}
-	return all
+	return all, protections
 }
 
 // applyErasures erases people again in shards that have just been recovered or restored.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"slices"
 	"strings"
 	"sync"
 	"text/tabwriter"
@@ -342,9 +343,9 @@ func (r *restoreOptions) findLater(ctx context.Context, resumed *datadir.Restore
 		return nil, err
 	}
 	if resumed != nil && !resumed.Later && len(r.successors) == 0 {
-		later.Sources = nil
+		later.Sources, later.Recorded = nil, nil
 	}
-	if len(later.Sources) > 0 || resumed != nil && resumed.Later {
+	if len(later.Sources) > 0 || len(later.Recorded) > 0 || resumed != nil && resumed.Later {
 		r.Later = later
 		now := time.Now()
 		if len(r.Nodes) > 0 { // every replica must get the same records
@@ -363,6 +364,10 @@ func (r *restoreOptions) findLater(ctx context.Context, resumed *datadir.Restore
 		}
 		fmt.Fprintf(r.Stdout, "reapplying the restrictions, opt-outs and revocations of cluster %s up to %s: %s\n",
 			m.Backup.Cluster, archive.Stamp(m.Cut.Time), size)
+	}
+	for _, cluster := range slices.Sorted(maps.Keys(later.Recorded)) {
+		fmt.Fprintf(r.Stdout, "reapplying the restrictions, opt-outs and revocations that cluster %s recorded later: %d\n",
+			cluster, len(later.Recorded[cluster]))
 	}
 	return later, nil
 }
@@ -396,10 +401,17 @@ func (r *restoreOptions) oneShard(ctx context.Context) (err error) {
 	m := r.Moment
 	fmt.Fprintf(r.Stdout, "shard %d as it was at %s, from backup %s\n", r.shard, archive.Stamp(m.Cut.Time), m.Backup.ID)
 	found := findErasures(ctx, r.Stdout, r.Archive, m, &recovery.LaterChanges{})
+	protections, err := r.findShardProtections(ctx)
+	if err != nil {
+		return fmt.Errorf("cannot read the later protections (--exactly restores without them): %w", err)
+	}
 	err = recovery.RestoreShard(ctx, recovery.ShardRestoreOptions{
 		Archive: r.Archive, Moment: m, Shard: cluster.ShardID(r.shard), Dir: r.Dir, Keys: r.Keys,
 		DryRun: r.dryRun, DiscardNewer: r.exactly,
 	})
+	if err == nil && !r.dryRun {
+		err = applyProtections(ctx, r.Stdout, r.Dir, r.Keys, protections)
+	}
 	if err == nil && !r.dryRun {
 		err = applyErasures(ctx, r.Stdout, recovery.ErasureOptions{
 			Dir: r.Dir, Keys: r.Keys, Shards: []cluster.ShardID{cluster.ShardID(r.shard)},

@@ -60,7 +60,7 @@ func RecoverCommand(p *cli.Program) *cobra.Command {
 			_, err := fmt.Fprintf(p.Stdout, "Nothing was changed, and --yes would be refused: %v\n", behind)
 			return err
 		}
-		erasures := archives.erasures(ctx, p.Stdout, remains, ids, keys)
+		erasures, protections := archives.search(ctx, p.Stdout, remains, ids, keys)
 		what, givenUp := "the cluster is", remains.Others
 		if len(ids) > 0 {
 			what = "these shards are"
@@ -83,6 +83,9 @@ func RecoverCommand(p *cli.Program) *cobra.Command {
 				done += fmt.Sprintf("\nThe data centre %s is no longer read-only: its nodes vote.", remains.ReadOnlyCentre)
 			}
 			err = recovery.Recover(ctx, data, keys, node.AuditDir)
+		}
+		if err == nil {
+			err = applyProtections(ctx, p.Stdout, data, keys, protections)
 		}
 		if err == nil {
 			err = applyErasures(ctx, p.Stdout, recovery.ErasureOptions{Dir: data, Keys: keys, Shards: ids, Found: erasures})
