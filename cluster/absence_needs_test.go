@@ -1,11 +1,15 @@
 package cluster_test
 
 import (
+	"context"
+	"net"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"vertebra/cluster"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/placement"
 	"vertebra/lab/labdisk"
@@ -66,6 +70,28 @@ func TestTheLogIsKeptForAMemberWithAFullDisk(t *testing.T) {
 		Pause(t, 20*time.Second)
 		if entries := a.logEntries(1); entries < 70 {
 			t.Errorf("a follower keeps only %d entries", entries)
+		}
+
+		// Until it hears from its leader, a replica that has restarted does not know what is visible.
+		CloseNode(t, a.nodes[1])
+		old := a.nodes[1].Config()
+		config := NetworkConfig(t, filepath.Dir(old.Dir), old.NodeID, a.configure)
+		config.Network.Join = []string{a.nodes[2].Control().Connections.Gossip.Address()}
+		dial, leader := config.Network.Dial, a.nodes[0].Config().Network.PeerAddress
+		config.Network.PeerAddress = "127.0.0.1:1" // the leader cannot dial it either
+		config.Network.Dial = func(ctx context.Context, address string) (net.Conn, error) {
+			if address == leader {
+				return nil, net.ErrClosed
+			}
+			return dial(ctx, address)
+		}
+		restarted, err := cluster.Start(t.Context(), config)
+		NoError(t, err)
+		defer CloseNode(t, restarted)
+		a.nodes[1] = restarted
+		Pause(t, 10*time.Second)
+		if entries := a.logEntries(1); entries < 70 {
+			t.Errorf("after a restart, a follower keeps only %d entries", entries)
 		}
 		NoError(t, a.disks[2].Set(labdisk.Faults{}))
 	})

@@ -77,7 +77,13 @@ func needOf(m memberFacts, log logFacts) need {
 // reviewMembers asks the other members what they have, decides what they need, and applies that to the log. passed lists
 // the members that a leader has passed, if that is known.
 func (r *Replica) reviewMembers(ctx context.Context, passed []raft.ServerID) map[raft.ServerID]need {
-	log := logFacts{visible: r.Visible.Load(), floor: r.State.Floor(), givenUp: r.absentLog.isGivenUp()}
+	// After a restart the replica's own visible index starts at 0, and then follows the replay of its log. By that measure
+	// every member would seem to have everything.
+	visible := max(r.Visible.Load(), r.asFollower.announced.Load())
+	if visible == 0 {
+		visible = r.Group().LastIndex()
+	}
+	log := logFacts{visible: visible, floor: r.State.Floor(), givenUp: r.absentLog.isGivenUp()}
 	log.first, _, _ = r.Host.Store.Log(uint32(r.ID)).Bounds() // the compaction reports a failure
 	var mu sync.Mutex
 	var asking sync.WaitGroup

@@ -157,6 +157,8 @@ func (d *Disk) fault(op errorfs.Op) error {
 			d.delaySync(f)
 		}
 	case errorfs.OpFileWrite, errorfs.OpFileWriteAt, errorfs.OpFilePreallocate, errorfs.OpCreate, errorfs.OpMkdirAll:
+	case errorfs.OpReuseForWrite:
+		// Otherwise the disk would accept the new name and then fail to sync it, which rightly ends the process.
 	default:
 		return nil
 	}
