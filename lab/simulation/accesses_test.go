@@ -20,6 +20,8 @@ type accesses struct {
 	Losses   []loss
 	// Logged holds the request ids in the final audit log.
 	Logged map[string]bool
+	// Twice holds the reads that have more entries than they were sent. Only plans with reverts look for them.
+	Twice []auditedRead `json:",omitempty"`
 }
 
 type auditedRead struct {
@@ -132,15 +134,20 @@ func (a *accesses) work(w *world, ready func()) {
 		c.load(p.resource("P99999"))
 	}
 	ready()
+	sent := map[string]int{}
 	for c.rest(4 * time.Second) {
+		before := c.sentInAll
 		if r := oneOf(c.rng, people...).read(); c.expect(http.StatusOK, "a read", c.send(httpPort, r)) {
 			a.Answered = append(a.Answered, auditedRead{r.ID, c.last.name, w.bus.Now()})
+			sent[r.ID] = c.sentInAll - before
 		}
 	}
 	w.mu.Lock()
+	repeats := w.repeats
 	a.Losses, a.Logged = w.losses, map[string]bool{}
 	w.mu.Unlock()
 	c.until("all accesses are in the log", func(m *machine) error {
+		entries := map[string]int{}
 		for _, p := range people {
 			r := post("/admin/v1/accesses", `{"nhsNumber":%q,"to":"2100-01-01T00:00:00Z"}`, p.number())
 			r.Header.Set("Nhsd-Scopes", access.AuditScope)
@@ -149,10 +156,15 @@ func (a *accesses) work(w *world, ready func()) {
 				return err
 			}
 			gjson.ForEachLine(string(export.Body), func(event gjson.Result) bool {
-				a.Logged[event.Get(`entity.#(name=="request").detail.0.valueString`).Str] = true
+				request := event.Get(`entity.#(name=="request").detail.0.valueString`).Str
+				a.Logged[request] = true
+				entries[request]++
 				return true
 			})
 		}
+		a.Twice = slices.DeleteFunc(slices.Clone(a.Answered), func(one auditedRead) bool {
+			return !w.plan.Shape.Reverts || entries[one.Request] <= sent[one.Request] || one.isWithin(repeats)
+		})
 		if missing := a.missing(); len(missing) > 0 {
 			return fmt.Errorf("%d are missing", len(missing))
 		}
@@ -171,5 +183,8 @@ func (a *accesses) check(v *verdict) {
 	v.checked = len(a.Answered)
 	for _, one := range a.missing() {
 		v.report("access not logged", "%s answered at %v", one.Node, one.At)
+	}
+	for _, one := range a.Twice {
+		v.report("access logged twice", "%s answered at %v", one.Node, one.At)
 	}
 }

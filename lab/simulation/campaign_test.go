@@ -68,11 +68,12 @@ func matchesFilters(s shape) bool {
 		cmp.Or(*election, s.ElectionTimeout) == s.ElectionTimeout && (s.ReadLeases || !*leasesOnly)
 }
 
-// forNewSeed returns the options with which a campaign draws a new seed. One in four has an audit archive, and another
-// has pauses.
+// forNewSeed returns the options with which a campaign draws a new seed. One in four has an audit archive, another has
+// pauses, and a third has reverts and clones.
 func (o planOptions) forNewSeed(seed uint64) planOptions {
 	o.audit = o.audit || seed%4 == 0
 	o.pauses = o.pauses || seed%4 == 1
+	o.reverts = o.reverts || seed%4 == 2
 	return o
 }
 

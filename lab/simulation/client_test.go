@@ -83,8 +83,8 @@ type client struct {
 	rng  *rand.Rand
 	// last is the target of the latest request.
 	last *machine
-	// sent is how often net/http sent the latest request.
-	sent int
+	// sent is how often net/http sent the latest request, and sentInAll the sum for all requests.
+	sent, sentInAll int
 }
 
 // client returns a client with the given identity headers. The name seeds its random numbers. The caller must close it.
@@ -188,6 +188,7 @@ func (c *client) try(m *machine, port int, r call.Request) (call.Response, error
 	trace := &httptrace.ClientTrace{WroteHeaders: func() { sent.Add(1) }}
 	a, err := c.Send(httptrace.WithClientTrace(c.w.ctx, trace), m.address(port), r)
 	c.sent = max(int(sent.Load()), 1)
+	c.sentInAll += c.sent
 	if a.Status == http.StatusForbidden && c.sent > 1 {
 		return call.Response{}, errors.New("net/http has sent it again over a new connection, with a nonce that is spent")
 	}

@@ -36,15 +36,10 @@ func diskFaults() []faultKind {
 			return b.hold(b.m.emptyDisk, b.m.on)
 		}},
 		{name: "old disk", weight: 1, longest: 20 * time.Second, reach: alone, run: func(b injection) bool {
-			old, err := b.m.disk.AfterCrash(100, 0)
-			b.w.check(err)
+			old := b.m.snapshot()
 			b.w.noteRepeat(b.m)
 			b.hold()
-			b.w.noteLoss(b.m, b.m.unshippedFor())
-			b.m.losePower(0, 0, false)
-			b.m.emptyDisk()
-			b.m.insert(old)
-			b.m.rolledBack.Store(true)
+			b.revertTo(old)
 			b.m.on()
 			return true
 		}},

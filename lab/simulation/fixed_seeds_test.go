@@ -61,6 +61,7 @@ func readSeeds(t *testing.T, path string) (plans []namedPlan) {
 		flags.BoolVar(&o.backups, "backups", false, "")
 		flags.BoolVar(&o.audit, "audit", false, "")
 		flags.BoolVar(&o.pauses, "pauses", false, "")
+		flags.BoolVar(&o.reverts, "reverts", false, "")
 		if err := flags.Parse(strings.Fields(line)); err != nil {
 			t.Fatalf("%s:%d: %v", path, i+1, err)
 		}
@@ -93,6 +94,9 @@ func recordSeed(t *testing.T, path string, seed uint64, o planOptions) {
 	if o.pauses {
 		line += " -pauses"
 	}
+	if o.reverts {
+		line += " -reverts"
+	}
 	file, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o644)
 	if err != nil {
 		t.Error(err)
@@ -113,6 +117,7 @@ func TestARecordedSeedGivesTheSamePlan(t *testing.T) {
 		{lasts: time.Minute, backups: true},
 		{lasts: time.Minute, audit: true},
 		{lasts: time.Minute, pauses: true},
+		{lasts: time.Minute, reverts: true},
 	}
 	for i, o := range all {
 		recordSeed(t, path, uint64(i+1), o)

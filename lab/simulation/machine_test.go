@@ -41,9 +41,14 @@ type machine struct {
 	onSync atomic.Pointer[func()]
 	// damaged is set once a file has been corrupted. The node may then exit, to repair itself on restart.
 	damaged atomic.Bool
-	// rolledBack is set once the disk has been rolled back.
-	rolledBack atomic.Bool
-	life       *life // nil while it is off
+	// rolledBack is the identity on a disk that has been rolled back, until the node has started with another.
+	// wasRolledBack stays set.
+	rolledBack    atomic.Pointer[string]
+	wasRolledBack atomic.Bool
+	// isClone is set for a copy of a running machine, and barred once its node has found that out.
+	isClone bool
+	barred  atomic.Bool
+	life    *life // nil while it is off
 
 	// mu is held for reading during direct access to the node's stores, to keep them from being closed.
 	mu   sync.RWMutex
@@ -122,9 +127,7 @@ func (m *machine) on() {
 				return
 			}
 			m.world.logf("%s ended by itself: %v", m.name, why)
-			damaged := errors.Is(why, cluster.ErrDamaged) && m.damaged.Load()
-			reverted := errors.Is(why, cluster.ErrReverted) && m.rolledBack.Load()
-			if !damaged && !reverted {
+			if !m.mayEndWith(why) {
 				m.world.report("node ended", "%s: %v", m.name, why)
 			}
 			m.world.sleepUnless(time.Second, ctx.Done())

@@ -73,6 +73,12 @@ func (m *machine) run(ctx context.Context) error {
 	}
 	services.Started(node)
 	m.node.Store(node)
+	if old := m.rolledBack.Load(); old != nil && *old != node.Identity().String() {
+		m.rolledBack.Store(nil) // from now on, giving up the directory would be a false alarm
+	}
+	if m.isClone {
+		w.report("clone started", "%s", node.Identity())
+	}
 	serving, stop := context.WithCancelCause(ctx)
 	go func() {
 		select {

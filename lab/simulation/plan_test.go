@@ -43,6 +43,8 @@ type shape struct {
 	// Virtual gives the machines hypervisors. Each can read its host's clock, unless WithoutHostClock has its number.
 	Virtual          bool  `json:",omitempty"`
 	WithoutHostClock []int `json:",omitempty"`
+	// Reverts adds the check that no access is audited twice.
+	Reverts bool `json:",omitempty"`
 	settings
 }
 
@@ -73,13 +75,14 @@ type planOptions struct {
 	lasts, calm time.Duration
 	// With storms there is hardly a quiet time between faults, and clients hurry at one fault in four. That finds more
 	// with the same CPU, and simulates less time.
-	storms, splits, backups, audit, pauses bool
+	storms, splits, backups, audit, pauses, reverts bool
 }
 
 // optionsFromFlags returns the options of the command line, with the given duration and storms.
 func optionsFromFlags(lasts time.Duration, storms bool) planOptions {
 	return planOptions{
-		lasts: lasts, calm: *quiet, storms: storms, splits: *splits, backups: *backsUp, audit: *archivesAudit, pauses: *pauses,
+		lasts: lasts, calm: *quiet, storms: storms, splits: *splits, backups: *backsUp, audit: *archivesAudit,
+		pauses: *pauses, reverts: *reverts,
 	}
 }
 
@@ -174,6 +177,9 @@ func (o planOptions) draw(seed uint64) plan {
 	if o.pauses {
 		p.addPauses()
 	}
+	if o.reverts {
+		p.addReverts()
+	}
 	if o.audit {
 		p.addAuditArchive()
 	}
@@ -201,8 +207,9 @@ func (p plan) shardNumbers() int {
 func TestSeedsGivePlans(t *testing.T) {
 	nodes, kinds := map[int]bool{}, map[string]bool{}
 	for seed := range uint64(300) {
-		p := drawPlan(seed, 10*time.Minute, false)
-		if again := drawPlan(seed, 10*time.Minute, false); !reflect.DeepEqual(p, again) {
+		options := planOptions{lasts: 10 * time.Minute}.forNewSeed(seed)
+		p := options.draw(seed)
+		if again := options.draw(seed); !reflect.DeepEqual(p, again) {
 			t.Fatalf("seed %d gives %+v, and then %+v", seed, p, again)
 		}
 		nodes[p.Shape.Nodes] = true

@@ -36,6 +36,7 @@ var (
 	judged    = flag.String("history", "", "a file with the history of a run, for TestJudgeHistory")
 
 	pauses        = flag.Bool("pauses", false, "the machines are virtual, and are paused; a campaign has that in one seed of four")
+	reverts       = flag.Bool("reverts", false, "machines are reverted and cloned; a campaign has that in one seed of four")
 	archivesAudit = flag.Bool("audit", false, "audit entries move to a failing archive; a campaign has that in one seed of four")
 )
 

@@ -37,7 +37,9 @@ const (
 )
 
 // faultKinds returns every kind of fault, except auditFaults.
-func faultKinds() []faultKind { return slices.Concat(drawnKinds(), dirtyLinkFaults(), pauseFaults()) }
+func faultKinds() []faultKind {
+	return slices.Concat(drawnKinds(), dirtyLinkFaults(), pauseFaults(), revertFaults())
+}
 
 // drawnKinds returns the kinds from which a plan's first faults are drawn. Adding one would change every seed's plan.
 func drawnKinds() []faultKind {

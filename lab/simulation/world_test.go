@@ -38,6 +38,8 @@ type world struct {
 	// archive is the backup directory, on the real disk.
 	archive string
 	store   archiveState
+	// reverting is set during a revert that other faults may overlap, and awaitsRejoin once there has been one.
+	reverting, awaitsRejoin atomic.Bool
 
 	mu          sync.Mutex
 	findings    []finding
@@ -216,7 +218,7 @@ func (l nodeLog) Write(line []byte) (int, error) {
 	}
 	_, text, _ := bytes.Cut(bytes.TrimSpace(line), []byte(" ")) // without the time
 	l.world.logf("%s %s", l.name, text)
-	if bytes.Contains(line, []byte("THE AUDIT LOG")) && !l.rolledBack.Load() { // frames are missing or modified
+	if bytes.Contains(line, []byte("THE AUDIT LOG")) && !l.wasRolledBack.Load() { // frames are missing or modified
 		l.world.report("audit log damaged", "%s: %s", l.name, text)
 	}
 	if bytes.Contains(line, []byte("999")) && nhsNumber.Match(line) {

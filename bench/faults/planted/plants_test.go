@@ -29,11 +29,18 @@ type plant struct {
 	audit bool
 	// pauses: the simulator looks for it on virtual machines that are paused.
 	pauses bool
+	// reverts: the simulator looks for it on machines that are reverted and cloned.
+	reverts bool
 }
 
 // plants are the bugs.
 func plants() []plant {
 	return append([]plant{
+		{
+			name: "a handshake compares no stamps", reverts: true,
+			edits: []edit{{"cluster/control/witness.go", "verdict := w.state.Ledger.Compare(server, t.Note)", "verdict := stamps.Agreed"}},
+			pkg:   "./cluster", test: "^TestARevertedVoterFormsNoMajority$",
+		},
 		{
 			name:  "the log is not synced",
 			edits: []edit{{"storage/store.go", "logSync: pebble.Sync", "logSync: pebble.NoSync"}},

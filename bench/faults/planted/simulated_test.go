@@ -40,7 +40,7 @@ func TestSimulatorFindsPlantedBugs(t *testing.T) {
 			out, _ := run(t, p.name, "-test.run=^TestCampaign$", "-campaign", simulated.String(), "-first", "-storms", "-for=1m",
 				"-known=false", "-seed=1", "-nodes", strconv.Itoa(cmp.Or(p.nodes, 3)), "-out", t.TempDir(), "-leases="+strconv.FormatBool(p.leases),
 				"-shards", strconv.Itoa(p.shards), "-splits="+strconv.FormatBool(p.splits), "-backups="+strconv.FormatBool(p.backups),
-				"-audit="+strconv.FormatBool(p.audit), "-pauses="+strconv.FormatBool(p.pauses))
+				"-audit="+strconv.FormatBool(p.audit), "-pauses="+strconv.FormatBool(p.pauses), "-reverts="+strconv.FormatBool(p.reverts))
 			first := found.FindStringSubmatch(out)
 			if first == nil {
 				t.Fatalf("not found:\n%s", out)
@@ -51,6 +51,9 @@ func TestSimulatorFindsPlantedBugs(t *testing.T) {
 			}
 			if p.pauses {
 				seed += " with pauses"
+			}
+			if p.reverts {
+				seed += " with reverts"
 			}
 			t.Logf("found with %s %s", seed, first[2])
 			if passes[seed] {
