@@ -45,6 +45,7 @@ func TestRemovedCredentialsEndTheirTokens(t *testing.T) {
 		"the same key again":        {changeKeys(nil, jwk("application", "k")), nil, nil},
 		"another of its keys":       {changeKeys([]string{"spare"}), nil, nil},
 		"the provider":              {removeIssuer(provider), users, users},
+		"the provider, for a while": {removeIssuer(provider), users, users},
 		"the provider's key":        {putIssuer(provider, jwk("application", "k1")), users, users},
 		"the provider's kind":       {changeKind, users, users},
 		"a further key of its":      {putIssuer(provider, jwk(provider+" k1", "k1"), jwk("application", "k2")), nil, nil},
@@ -80,6 +81,9 @@ func TestRemovedCredentialsEndTheirTokens(t *testing.T) {
 
 			operate(test.change)
 			r.cluster.Time = r.cluster.Time.Add(2 * time.Second)
+			if name == "the provider, for a while" {
+				operate(putIssuer(provider, p.set()...))
+			}
 			for holder, token := range tokens {
 				if got := isValid(token); got == slices.Contains(test.tokens, holder) {
 					t.Errorf("the token %q is valid: %v", holder, got)

@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/json"
+	"fmt"
 	"slices"
 	"strings"
 )
@@ -41,19 +42,20 @@ func (a Client) WithKey(kid string) Client {
 func (i Issuer) Credentials() Credentials {
 	all := credentialsOf(i.Source(), i.Keys)
 	for n, c := range all {
-		all[n] = i.withKind(c)
+		all[n] = i.bind(c)
 	}
 	return all
 }
 
 // Login returns the login of an ID token that the key with that kid has signed. i must be as it is registered.
 func (i Issuer) Login(kid string) Login {
-	return Login{Issuer: i.Issuer, Credential: i.withKind(credentialOf(i.Source(), i.Keys, kid))}
+	return Login{Issuer: i.Issuer, Credential: i.bind(credentialOf(i.Source(), i.Keys, kid))}
 }
 
-// withKind binds a credential to the kind of provider, which decides whether its keys vouch for staff or for patients.
-func (i Issuer) withKind(c Credential) Credential {
-	return hashCredential(string(i.Provider) + "\x00" + string(c))
+// bind binds a credential to the kind of provider, which decides whether its keys vouch for staff or for patients. It also
+// binds it to this registration, so that a removed provider's sessions do not return with the provider.
+func (i Issuer) bind(c Credential) Credential {
+	return hashCredential(fmt.Sprint(i.Provider, "\x00", i.Since.UnixMicro(), "\x00", c))
 }
 
 // credentialsOf returns the credentials of a registration, which has either the URL of its keys or the keys.

@@ -41,6 +41,8 @@ type Issuer struct {
 	KeysURL string            `json:"keysUrl,omitempty"`
 	// If set, RolesURL returns a healthcare worker's current roles. {user} is replaced by the user's ID.
 	RolesURL string `json:"rolesUrl,omitempty"`
+	// Since is when the provider was registered, which the registry sets. It is zero if release 0.10 registered it.
+	Since time.Time `json:"since,omitzero"`
 }
 
 // Check returns an error if the issuer cannot be registered.

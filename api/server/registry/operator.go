@@ -117,13 +117,14 @@ func (r Registry) registerIssuer(ctx context.Context, change service.Registratio
 	var issuer access.Issuer
 	key := IssuerKey(change.Sent.Issuer)
 	table := txn.Table[access.Issuer]{ID: key.Table, KeepHistory: true}
+	now := r.Cluster.Now().UTC()
 	err := r.update(ctx, key, func(tx *txn.Tx) error {
 		stored, version, err := table.Get(tx, key)
 		if err != nil {
 			return err
 		}
 		if version == 0 {
-			stored.Provider = access.CIS2
+			stored.Provider, stored.Since = access.CIS2, now
 		}
 		// The keys come from one source, so a new source replaces the stored one of either kind.
 		if len(change.Sent.Keys) > 0 || change.Sent.KeysURL != "" {
@@ -132,6 +133,7 @@ func (r Registry) registerIssuer(ctx context.Context, change service.Registratio
 		if issuer, err = change.Apply(stored); err != nil {
 			return err
 		}
+		issuer.Since = stored.Since
 		if err := issuer.Check(); err != nil {
 			return err
 		}
