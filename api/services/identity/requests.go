@@ -133,9 +133,9 @@ func (s *server) respond(ctx context.Context, c service.Call, id string, op oper
 	}
 	url := s.env.Server.BaseURL() + prefix + "/_operations/" + id
 	status := func(code int, name, text string, more ...*fhir.Value) fhir.Response {
+		more = append(more, parameter("decided", "valueInstant", rest.Instant(op.By.At)))
 		resp := parametersResponse(code, append([]*fhir.Value{
 			outcome(text), parameter("status", "valueCode", name), parameter("operation", "valueUrl", url),
-			parameter("decided", "valueInstant", rest.Instant(op.By.At)),
 		}, more...)...)
 		resp.Header = map[string]string{"Content-Location": url}
 		return resp
