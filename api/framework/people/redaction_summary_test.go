@@ -68,3 +68,18 @@ func TestSummaryLosesStreetsAndTheDirectorysNames(t *testing.T) {
 		}
 	}
 }
+
+func TestEveryRecordLosesTheCarersInItsFreeTexts(t *testing.T) {
+	t.Parallel()
+	const patient = `{"resourceType":"Patient","generalPractitioner":[{"identifier":{"value":"A83008"}}]}`
+	const author = `"author":[{"identifier":{"value":"A83008"},"display":"Wharfe Surgery"}]`
+	hidden, err := redactionOf(recordtest.New(), record.Record{Key: Key("9995000008"), Body: []byte(patient)}, Restricted)
+	if err != nil {
+		t.Fatal(err)
+	}
+	pointer := `{"resourceType":"DocumentReference",` + author + `,"description":"Ask Wharfe Surgery, A83008"}`
+	shown, err := hidden.WithCarerNames([]string{"WHARFE SURGERY"}).JSON([]byte(pointer))
+	if want := author + `,"description":"Ask [withheld], [withheld]"`; err != nil || !strings.Contains(string(shown), want) {
+		t.Errorf("%s, %v", shown, err)
+	}
+}

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"vertebra/api/web"
-	"vertebra/cluster"
 )
 
 const (
@@ -156,12 +155,11 @@ func (p lettersPage) Causes() []string {
 	return slices.Compact(slices.Sorted(slices.Values(p.Returned)))
 }
 
-// letterReason returns why a delivery failed, without the errors that only classify the failure for the outbox.
+// letterReason returns why a delivery failed, without the errors before it, which only tell the outbox that one delivery
+// or all of them are undeliverable.
 func letterReason(reason string) string {
-	for _, class := range []error{cluster.ErrNoneDeliverable, cluster.ErrUndeliverable} {
-		if _, cause, found := strings.Cut(reason, class.Error()+": "); found {
-			reason = cause
-		}
+	if _, cause, found := strings.Cut(reason, "deliverable: "); found {
+		reason = cause
 	}
 	return web.Sentence(web.Capital(reason))
 }
