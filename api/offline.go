@@ -29,9 +29,10 @@ func offlineRules() offline.Rules {
 		Parse: func(line []byte, now time.Time) (offline.Seed, error) {
 			return demographics.ParseLine(line, now, demographics.LineOptions{})
 		},
-		Decode:       func(b []byte, now time.Time) (offline.Seed, error) { return demographics.DecodeSeed(b, now) },
-		Read:         demographics.ReadSurvivor,
-		RequestCheck: quality.RequestCheck,
+		Decode:        func(b []byte, now time.Time) (offline.Seed, error) { return demographics.DecodeSeed(b, now) },
+		Read:          demographics.ReadSurvivor,
+		RequestCheck:  quality.RequestCheck,
+		AddDuplicates: quality.AddDuplicates,
 		Records: []offline.RecordRule{
 			{Type: "Bundle", NumberPath: `entry.#(resource.resourceType=="Patient").resource.identifier.#(system=="` +
 				people.NumberSystem + `").value`},

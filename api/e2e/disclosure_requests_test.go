@@ -256,6 +256,7 @@ func disclosureRequests() map[string]func(*disclosureRig) disclosureRequest {
 
 		"Quality/ReadIssues":      getRequest(qualityPath + "/Patient/NUMBER"),
 		"Quality/ConfirmRecord":   sending("POST", qualityPath+"/Patient/NUMBER/confirmation", saying("")),
+		"Quality/ReportDuplicate": sending("POST", qualityPath+"/Patient/NUMBER/duplicates", saying(`{"nhsNumber":"NUMBER","reason":"Case 31"}`), "Content-Type", plain),
 		"Quality/ListIssues":      getRequest(qualityPath + "/issues?practice=A83008"),
 		"Quality/SummariseIssues": getRequest(qualityPath + "/summary"),
 

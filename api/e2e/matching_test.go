@@ -98,8 +98,11 @@ func TestMatchingQueriesRoundTrip(t *testing.T) {
 	t.Parallel()
 	probe := matching.Probe{Name: matching.Name{Family: "O’Leary", Given: "Niamh"}, Gender: "female", Birth: "1975-06-07", Postcode: "LS1 4AP"}
 	makers := demographics.Config{}.New(nil).Storage.Queries
-	for _, query := range []func(matching.Probe, int) *index.Query{demographics.Index{}.Exact, demographics.Index{}.Fuzzy} {
-		q := query(probe, 1000)
+	patients := demographics.Index{}
+	near := matching.Details{Names: []matching.Name{probe.Name}, Birth: probe.Birth, Postcode: probe.Postcode}.Resident()
+	for _, q := range []*index.Query{
+		patients.Exact(probe, 1000), patients.Fuzzy(probe, 1000), patients.Near(near), patients.Residents(probe.Postcode),
+	} {
 		again, err := makers[q.Name](q.Args)
 		if err != nil || again.Limit != 1000 || fmt.Sprint(again.Any, again.Narrow) != fmt.Sprint(q.Any, q.Narrow) {
 			t.Errorf("%v, %v; want %v", again, err, q)

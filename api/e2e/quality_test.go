@@ -147,7 +147,7 @@ func TestQuality(t *testing.T) {
 		}
 		second := winifred.but(func(d *details) { d.number, d.family, d.given = nth(20), "Arkright", "Winifred" })
 		twin := winifred.but(func(d *details) { d.number, d.given = nth(21), "Doris" })
-		other := harold.but(func(d *details) { d.number, d.birth = nth(22), "1944-03-16" })
+		other := harold.but(func(d *details) { d.number, d.birth = nth(22), "1944-04-16" })
 		s.load(winifred.line("U", reachable, ""), second.line("U", reachable, ""), twin.line("U", reachable, ""), harold.line("U", reachable, ""), other.line("U", reachable, ""))
 		s.pass(time.Minute)
 		both(winifred, second, true)
@@ -180,7 +180,7 @@ func TestQuality(t *testing.T) {
 			clients.Go(func() {
 				dice := rand.New(rand.NewPCG(29, uint64(i)))
 				for range 12 {
-					all[i].birth = fmt.Sprint("1944-03-1", dice.IntN(5))
+					all[i].birth = fmt.Sprintf("194%[1]d-03-1%[1]d", dice.IntN(5)) // no two are near
 					if w := s.patch(all[i], `{"op":"replace","path":"/birthDate","value":"`+all[i].birth+`"}`); w.Code != 200 {
 						t.Error(w.Code, w.Body)
 					}
@@ -199,7 +199,7 @@ func TestQuality(t *testing.T) {
 		var pairs []details
 		for i := 0; len(pairs) < 10; i++ {
 			if n, ok := fhir.NumberFor(fmt.Sprint(999_000_000 + i)); ok && record.Subject(n).Slot() == 7 {
-				pairs = append(pairs, harold.but(func(d *details) { d.number, d.birth = string(n), fmt.Sprint("1944-03-1", len(pairs)/2) }))
+				pairs = append(pairs, harold.but(func(d *details) { d.number, d.birth = string(n), fmt.Sprintf("194%[1]d-03-1%[1]d", len(pairs)/2) }))
 				s.load(pairs[len(pairs)-1].plain())
 			}
 		}

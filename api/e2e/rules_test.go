@@ -205,6 +205,7 @@ func samples() []sample {
 		{"quality", "ReadIssues", "GET", qualityPath + "/Patient/" + someone, "", "WAP", "", "data-quality", "", ""},
 		{"quality", "ConfirmRecord", "POST", qualityPath + "/Patient/" + self + "/confirmation", "", "WS", "", "data-quality", "", ""},
 		{"quality", "ConfirmRecord", "POST", qualityPath + "/Patient/" + someone + "/confirmation", "", "W", "", "data-quality", "", ""},
+		{"quality", "ReportDuplicate", "POST", qualityPath + "/Patient/" + self + "/duplicates", "{}", "WAP", "", "data-quality", "Content-Type: application/json", ""},
 		{"quality", "ListIssues", "GET", qualityPath + "/issues?practice=A83008", "", "W", "", "data-quality", "", ""},
 		{"quality", "SummariseIssues", "GET", qualityPath + "/summary", "", "W", "", "data-quality", "", ""},
 		{"recall", "FindRecipients", "GET", recallPath + "?lot=1", "", "WAP", "recall:read", "", "", ""},

@@ -158,6 +158,28 @@ func (s lossySandbox) checkDemographics(t *testing.T) {
 	patches := []client.Patch{{Op: "replace", Path: "/gender", Value: "unknown"}}
 	resultOf(c.UpdatePatient(ctx, nhsNumber, "1", patches)).mustFail(t, client.ErrConflict)
 	resultOf(s.as(t, "app").UpdatePatient(ctx, nhsNumber, "2", patches)).mustFail(t, client.ErrForbidden)
+	s.checkDuplicates(t, nhsNumber)
+}
+
+// checkDuplicates finds the created patient by a swapped day and month, and reports a duplicate of that record.
+func (s lossySandbox) checkDuplicates(t *testing.T, nhsNumber string) {
+	ctx, c := t.Context(), s.as(t, "user:clinician")
+	swapped := resultOf(sjson.SetBytes(s.example("create-patient"), "birthDate", "1984-09-03")).must(t)
+	found := resultOf(c.MatchPatient(ctx, swapped)).must(t)
+	if len(found) != 1 || found[0].Grade != client.GradePossible || gjson.GetBytes(found[0].Patient, "id").Str != nhsNumber {
+		t.Errorf("the candidates are %+v", found)
+	}
+	if err := c.ReportDuplicate(ctx, nhsNumber, examplePatient, "Case 31"); err != nil {
+		t.Fatal(err)
+	}
+	collectItems(c.PossibleDuplicates(ctx)).mustFail(t, client.ErrForbidden)
+	onePerPage := func(r *client.Request) {
+		r.Query = url.Values{"limit": {"1"}, "code": r.Query["code"], "after": r.Query["after"]}
+	}
+	listed := expectItems(t, 2, s.as(t, "user:backoffice").PossibleDuplicates(ctx, onePerPage))
+	if !slices.Contains(listed, nhsNumber) || !slices.Contains(listed, examplePatient) {
+		t.Errorf("the back office's list is %q", listed)
+	}
 }
 
 func (s lossySandbox) checkPointers(t *testing.T) {

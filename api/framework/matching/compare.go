@@ -135,8 +135,9 @@ func compareDates(sent, recorded string) agreement {
 	if exactly := compareValues(sent, recorded); exactly != conflict {
 		return exactly
 	}
-	x, y := strings.Split(sent, "-"), strings.Split(recorded, "-")
-	parts, same := min(len(x), len(y)), 0
+	x, xParts := splitDate(sent)
+	y, yParts := splitDate(recorded)
+	parts, same := min(xParts, yParts), 0
 	for i := range parts {
 		if x[i] == y[i] {
 			same++
@@ -146,6 +147,14 @@ func compareDates(sent, recorded string) agreement {
 		return oneLetterOff
 	}
 	return conflict
+}
+
+// splitDate returns the year, month and day of a FHIR date, and how many of them it has.
+func splitDate(date string) (parts [3]string, count int) {
+	for more := true; more && count < len(parts); count++ {
+		parts[count], date, more = strings.Cut(date, "-")
+	}
+	return parts, count
 }
 
 func knownGender(gender string) string {

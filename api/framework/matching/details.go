@@ -22,7 +22,7 @@ type Details struct {
 	// Birth is a FHIR date, which may lack the day or the month.
 	Birth    string
 	Postcode string
-	// If set, BirthOrder and Mother tell apart the children of one day. Only creates and data quality use them.
+	// If set, BirthOrder and Mother tell apart the children of one day. [Matcher.Match] does not use them.
 	BirthOrder int
 	Mother     fhir.Number
 }
@@ -76,6 +76,11 @@ type Index interface {
 	Exact(p Probe, limit int) *index.Query
 	// Fuzzy returns the query of a fuzzy trace.
 	Fuzzy(p Probe, limit int) *index.Query
+	// Near returns the query for the people who may be near matches of a person with one postcode and a full birth date.
+	// It is too broad if one node finds more than MaxResidents there. Unlike the others, it ignores former addresses.
+	Near(person Resident) *index.Query
+	// Residents returns the query for everyone at a postcode, with the limit MaxResidents.
+	Residents(postcode string) *index.Query
 	// Compare scores one stored Patient against a probe, reading from a view of its shard.
 	Compare(r record.Reader, patient record.Record, p Probe) (Fit, error)
 	// AddIdentity adds the names, postcodes and birth dates of one stored Patient to an identity.

@@ -15,6 +15,9 @@
 // a placeholder is. Each use applies its own threshold to that [Comparison]: the steps above, the stricter
 // [Matcher.Confirm] and [Matcher.IsCertain], creates and the search for duplicates. All are in thresholds.go.
 //
+// The steps need the exact birth date or the NHS number. [IsNearMatch] and [IsSameBirth] find the records that they miss
+// because one detail is wrong. Those are offered to users, and never matched.
+//
 // A record that is filed by its NHS number needs no match. [IsOwner] only decides whether its details rule that out.
 //
 // Everything is safe for concurrent use.

@@ -83,6 +83,15 @@ type Matcher struct {
 
 // Match returns the person that the details describe, or the reason why there is none.
 func (m Matcher) Match(ctx context.Context, d Details) (Result, error) {
+	return m.matchUpTo(ctx, d, Algorithmic)
+}
+
+// MatchExactly is like Match without the algorithmic step, whose result is never certain.
+func (m Matcher) MatchExactly(ctx context.Context, d Details) (Result, error) {
+	return m.matchUpTo(ctx, d, Alphanumeric)
+}
+
+func (m Matcher) matchUpTo(ctx context.Context, d Details, last Step) (Result, error) {
 	checked, owner, err := m.crossCheck(ctx, d)
 	if err != nil || checked.Outcome == Matched || checked.Outcome == Several {
 		return checked, err
@@ -98,6 +107,9 @@ func (m Matcher) Match(ctx context.Context, d Details) (Result, error) {
 	}
 	if person.Number != "" {
 		return Result{Outcome: Matched, Step: Alphanumeric, Person: person, Number: checked.Number}, nil
+	}
+	if last == Alphanumeric {
+		return Result{Outcome: None, Step: Alphanumeric, Number: checked.Number}, nil
 	}
 	result, err := m.algorithmic(ctx, d, probes)
 	result.Number = checked.Number

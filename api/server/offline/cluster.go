@@ -45,10 +45,11 @@ func (c memoryCluster) UpdateAll(_ context.Context, txns []backend.Transaction) 
 	return results
 }
 
-// Search implements backend.Cluster, for the queries of duplicate checks.
+// Search implements backend.Cluster, for the queries of duplicate checks. Those without a sieve look for near matches,
+// which may be outside the engine, and find none: the caller pairs them, and passes them to Engine.AddDuplicates.
 func (c memoryCluster) Search(_ context.Context, q *index.Query, _ cluster.Freshness) (backend.SearchResult, error) {
 	if q.Sieve == nil {
-		return backend.SearchResult{}, errUnsupported
+		return backend.SearchResult{}, nil
 	}
 	matches := c.search(q)
 	view := func(context.Context, record.Subject) (backend.View, error) { return c, nil }

@@ -9,6 +9,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/issues"
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/matching"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
@@ -39,6 +40,8 @@ type Rules struct {
 	NeedChecks func(patients [][]byte, documents []index.Document) []bool
 	// RequestCheck schedules a duplicate check of the transaction's patient.
 	RequestCheck func(*txn.Tx, time.Time) error
+	// AddDuplicates adds to the possible duplicates of the transaction's patient.
+	AddDuplicates func(*txn.Tx, []fhir.Number, time.Time) error
 	// Records lists the types of line that can be loaded besides patients.
 	Records []RecordRule
 }
@@ -219,6 +222,23 @@ func (e *Engine) CheckDuplicates(ctx context.Context) error {
 		}
 	}
 	return e.runDue(ctx)
+}
+
+// AddDuplicates flags a patient's near matches, which the engine need not have. It must follow CheckDuplicates, which
+// would remove those that it cannot read.
+func (e *Engine) AddDuplicates(subject record.Subject, others []fhir.Number) error {
+	return e.update(subject, func(tx *txn.Tx) error { return e.rules.AddDuplicates(tx, others, e.cluster.now) })
+}
+
+// Resident returns the details for near matches of the Patient among a subject's records. They are empty if there is
+// none, or no search can find it.
+func (e *Engine) Resident(versions []Version) (matching.Resident, error) {
+	for i := range versions {
+		if v := &versions[i]; v.Key.Table == record.Demographics && len(v.Document) > 0 {
+			return matching.ResidentOf(v.record(), e.cluster.now)
+		}
+	}
+	return matching.Resident{}, nil
 }
 
 // PostponeChecks leaves the duplicate checks of the engine's patients to the cluster.

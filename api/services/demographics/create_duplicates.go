@@ -3,14 +3,11 @@ package demographics
 import (
 	"strings"
 
-	"github.com/tidwall/gjson"
-
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/issues"
 	"vertebra/api/framework/matching"
 	"vertebra/api/framework/people"
 	"vertebra/index"
-	"vertebra/storage/record"
 )
 
 // maxDuplicates limits the duplicate search. Two patients would determine the response, but each number in a chain of
@@ -230,23 +227,4 @@ func isShortFor(a, b string) bool {
 	b, _, _ = strings.Cut(b, givenSeparator)
 	a, b = index.Fold(a), index.Fold(b)
 	return min(len(a), len(b)) >= shortest && (strings.HasPrefix(a, b) || strings.HasPrefix(b, a))
-}
-
-// motherOf returns the NHS number of a patient's mother, or "" unless the related persons name exactly one.
-func motherOf(r record.Reader, patient record.Subject) (mother fhir.Number, err error) {
-	for rec, err := range r.Scan(patient, record.RelatedPersons) {
-		if err != nil {
-			return "", err
-		}
-		related := gjson.ParseBytes(rec.Body)
-		n, valid := fhir.ParseNumber(related.Get("patient.identifier.value").Str)
-		if !valid || record.Subject(n) == patient || !related.Get(`relationship.0.coding.#(code=="MTH")`).Exists() {
-			continue
-		}
-		if mother != "" && mother != n {
-			return "", nil
-		}
-		mother = n
-	}
-	return mother, nil
 }

@@ -11,6 +11,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/ignored"
 	"vertebra/api/fhir/issues"
+	"vertebra/api/framework/matching"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
@@ -254,7 +255,7 @@ func (n *creation) motherOfHit(ctx context.Context, found service.SearchResult, 
 	}
 	patient := record.Subject(hit.Match.Subject)
 	err = found.View(ctx, patient, func(r record.Reader) (err error) {
-		mother, err = motherOf(r, patient)
+		mother, err = matching.MotherOf(r, patient)
 		return err
 	})
 	if err != nil || mother == "" || mother == notified {

@@ -39,11 +39,11 @@ func (s *server) MatchPatient(ctx context.Context, r *vertebrav1.MatchPatientReq
 		if err != nil {
 			return fhir.Response{}, err
 		}
-		hits, certain, err := s.match(ctx, c, m)
+		single := c.Caller().Mode != access.HealthcareWorker
+		hits, certain, err := s.match(ctx, c, m, !single && !m.onlyCertain)
 		if err != nil {
 			return fhir.Response{}, err
 		}
-		single := c.Caller().Mode != access.HealthcareWorker
 		switch {
 		case certain && (m.onlyCertain || single):
 			hits = hits[:1]
@@ -64,13 +64,27 @@ func (s *server) MatchPatient(ctx context.Context, r *vertebrav1.MatchPatientReq
 	})
 }
 
-// match returns the patients that the caller may find, best first, and reports whether the first is certain.
-func (s *server) match(ctx context.Context, c service.Call, m matchRequest) (hits []Hit, certain bool, err error) {
+// match returns the patients that the caller may find, best first, and reports whether the first is certain. If
+// withNear is set, near matches follow the others.
+func (s *server) match(ctx context.Context, c service.Call, m matchRequest, withNear bool) ([]Hit, bool, error) {
 	matcher := matching.Matcher{Store: s.env.Store, Index: Index{}}
-	result, err := matcher.Match(ctx, m.details)
+	result, err := matcher.MatchExactly(ctx, m.details)
 	if err != nil || result.Number == people.Invalidated { // a former identity must not lead to the new one
 		return nil, false, err
 	}
+	hits, certain, err := s.gradedCandidates(ctx, c, m, matcher, result)
+	if err != nil {
+		return nil, false, err
+	}
+	if withNear {
+		hits, err = s.appendNearMatches(ctx, c, m, hits)
+	}
+	return hits, certain, err
+}
+
+// gradedCandidates is match without near matches, given the matcher's result.
+func (s *server) gradedCandidates(ctx context.Context, c service.Call, m matchRequest, matcher matching.Matcher,
+	result matching.Result) (hits []Hit, certain bool, err error) {
 	if hits, err = s.matchCandidates(ctx, c, m.searches); err != nil {
 		return nil, false, err
 	}
@@ -89,7 +103,7 @@ func (s *server) match(ctx context.Context, c service.Call, m matchRequest) (hit
 		}
 	}
 	standing, unread := people.AccessStatusOf(best.Record)
-	if unread != nil || standing.IsUnusual() || result.Step == matching.Algorithmic {
+	if unread != nil || standing.IsUnusual() {
 		return hits, false, nil
 	}
 	certain, err = matcher.IsCertain(ctx, m.details, result)

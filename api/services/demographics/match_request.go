@@ -86,6 +86,9 @@ func matchDetails(patient *fhir.Value) (d matching.Details, err error) {
 		return d, seedError(gender, at+"gender")
 	}
 	d.Birth, d.Gender, d.Postcode = birth.Str(), gender.Str(), homeOf(patient).Get("postalCode").Str()
+	if order := patient.Get("multipleBirthInteger"); order != nil && order.Kind == fhir.KindNumber {
+		d.BirthOrder, _ = strconv.Atoi(order.Text) // any other number is an unknown order
+	}
 	for i, identifier := range patient.Get("identifier").List() {
 		if d.Number == "" && isNHSNumberSystem(identifier.Get("system").Str()) {
 			var ok bool

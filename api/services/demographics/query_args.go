@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 
+	"vertebra/api/fhir"
 	"vertebra/index"
 )
 
@@ -48,13 +49,17 @@ const (
 	kindSearch     = "search"
 	kindMatch      = "match"
 	kindDuplicates = "duplicates"
-	argOn          = "1"
+	// A node knows these two from versions.Release11.
+	kindNear      = "near"
+	kindResidents = "residents"
+	argOn         = "1"
 )
 
 // DecodeQuery is the index.QueryMaker for QueryName. It returns ErrBadQuery for invalid arguments.
 func DecodeQuery(args []byte) (*index.Query, error) {
-	d := index.Document(slices.Clone(args))                                           // the query must not alias args
-	if len(args) > MaxQueryArgs || d.First(argBirthLow)+d.First(argBirthHigh) == "" { // a birth date is mandatory
+	d := index.Document(slices.Clone(args)) // the query must not alias args
+	lacksBirth := d.First(argBirthLow)+d.First(argBirthHigh) == "" && d.First(argKind) != kindResidents
+	if len(args) > MaxQueryArgs || lacksBirth {
 		return nil, ErrBadQuery
 	}
 	for _, text := range d.All() {
@@ -77,6 +82,13 @@ func DecodeQuery(args []byte) (*index.Query, error) {
 			birth: d.First(argBirthLow), postcode: d.First(argPostcode),
 			newborn: d.First(argNewborn) == argOn, ignorePotential: d.First(argIgnorePotential) == argOn,
 		}.DuplicateQuery()
+	case kindNear:
+		if _, full := fhir.ParseDay(d.First(argBirthLow)); !full {
+			return nil, ErrBadQuery
+		}
+		q = *Index{}.Near(nearPerson(d))
+	case kindResidents:
+		q = *Index{}.Residents(d.First(argPostcode))
 	default:
 		return nil, ErrBadQuery
 	}

@@ -2,7 +2,6 @@ package quality
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"time"
 
@@ -53,43 +52,74 @@ func detailsOf(patient []byte) matching.Details {
 	return d
 }
 
-// check updates a patient's possible duplicates, and schedules a check for each one added or removed. It sees
-// every write that was acknowledged before began, so the checks of one job can share their read barriers.
-func (s *server) check(ctx context.Context, n fhir.Number, began time.Time) error {
-	var read state
-	var own matching.Details // empty for a superseded or invalidated number
-	err := s.env.Store.Within(time.Since(began))(ctx, record.Subject(n), func(r record.Reader) error {
+// subject is the patient of a check, as the check has read them.
+type subject struct {
+	number fhir.Number
+	state  state
+	// into is set for a superseded number. details and resident are then empty, as for an invalidated one.
+	into     fhir.Number
+	details  matching.Details
+	resident matching.Resident
+	// mothers holds every NHS number of the mother, if the patient's birth was notified.
+	mothers []fhir.Number
+}
+
+// readSubject reads the patient of a check from data that is up to age old.
+func (s *server) readSubject(ctx context.Context, n fhir.Number, age time.Duration) (subject, error) {
+	own := subject{number: n}
+	err := s.env.Store.Within(age)(ctx, record.Subject(n), func(r record.Reader) error {
 		holder, err := people.HolderOf(r, n)
 		if err != nil {
 			return err
 		}
 		var patient record.Record
-		read, patient, err = currentState(r, n)
-		if holder.Into == "" && !holder.Invalidated {
-			own = detailsOf(patient.Body)
+		if own.state, patient, err = currentState(r, n); err != nil {
+			return err
+		}
+		own.into = holder.Into
+		if holder.Known && holder.Into == "" && !holder.Invalidated {
+			own.details = detailsOf(patient.Body)
+			own.resident, err = matching.ResidentOf(patient, s.env.Now())
 		}
 		return err
 	})
+	return own, err
+}
+
+// check updates a patient's possible duplicates, and schedules a check for each one added or removed. It sees
+// every write that was acknowledged before began, so the checks of one job can share their read barriers.
+func (s *server) check(ctx context.Context, n fhir.Number, began time.Time) error {
+	own, err := s.readSubject(ctx, n, time.Since(began))
 	if err != nil {
+		return err
+	}
+	read := own.state
+	if err := s.settleReports(ctx, n, read.Reports); err != nil {
 		return err
 	}
 	search := s.matcher
 	if read.Asked == 0 { // otherwise the search must be newer than the request that this check will clear
 		search.Age = time.Since(began)
 	}
-	found, err := search.OtherCandidates(ctx, n, own, maxDuplicates)
+	found, err := search.OtherCandidates(ctx, n, own.details, maxDuplicates)
+	if err != nil {
+		return err
+	}
+	near, err := s.findNear(ctx, &own, search.Age)
 	if err != nil {
 		return err
 	}
 	others := slices.Clone(read.Duplicates)
 	for _, c := range found {
-		if c.Score >= candidateScore && !slices.Contains(others, c.Number) {
-			others = append(others, c.Number)
+		if c.Score >= candidateScore {
+			others = appendNew(others, c.Number)
 		}
 	}
 	var duplicates []fhir.Number
-	for _, other := range others {
-		is, err := s.areDuplicates(ctx, n, other, own)
+	for _, other := range appendNew(others, near...) {
+		// Whether a postcode is crowded decides only which pairs are found, so the checks of a listed pair agree.
+		listed := slices.Contains(read.Duplicates, other)
+		is, err := s.areDuplicates(ctx, own, other, listed || slices.Contains(near, other))
 		if err != nil {
 			return err
 		}
@@ -97,20 +127,10 @@ func (s *server) check(ctx context.Context, n fhir.Number, began time.Time) erro
 		if is {
 			duplicates = append(duplicates, other)
 		}
-		if is == slices.Contains(read.Duplicates, other) {
+		if is == listed {
 			continue
 		}
-		err = s.update(ctx, other, func(theirs *state) {
-			rest := slices.DeleteFunc(slices.Clone(theirs.Duplicates), func(d fhir.Number) bool { return d == n })
-			if is && len(rest) < maxDuplicates {
-				rest = append(rest, n)
-			}
-			if len(rest) != len(theirs.Duplicates) {
-				theirs.setDuplicates(rest, today(s.env.Now()))
-				theirs.requestCheck()
-			}
-		})
-		if err != nil {
+		if err := s.updateOther(ctx, other, n, is); err != nil {
 			return err
 		}
 	}
@@ -131,9 +151,52 @@ func (s *server) check(ctx context.Context, n fhir.Number, began time.Time) erro
 	})
 }
 
-// areDuplicates reports whether either patient's details find the other. own holds the details of n. The checks of both
+// appendNew appends the numbers that the list lacks.
+func appendNew(list []fhir.Number, numbers ...fhir.Number) []fhir.Number {
+	for _, n := range numbers {
+		if !slices.Contains(list, n) {
+			list = append(list, n)
+		}
+	}
+	return list
+}
+
+// updateOther adds n to another patient's possible duplicates, or removes it. A change schedules that patient's check.
+func (s *server) updateOther(ctx context.Context, other, n fhir.Number, add bool) error {
+	return s.update(ctx, other, func(theirs *state) {
+		rest := slices.DeleteFunc(slices.Clone(theirs.Duplicates), func(d fhir.Number) bool { return d == n })
+		if add && len(rest) < maxDuplicates {
+			rest = append(rest, n)
+		}
+		if len(rest) != len(theirs.Duplicates) {
+			theirs.setDuplicates(rest, today(s.env.Now()))
+			theirs.requestCheck()
+		}
+	})
+}
+
+// areDuplicates reports whether two patients are similar or, if orNear is set, a near match, and are not known to be two
+// people.
+func (s *server) areDuplicates(ctx context.Context, own subject, other fhir.Number, orNear bool) (bool, error) {
+	are, err := s.areSimilar(ctx, own.number, other, own.details)
+	if err != nil {
+		return false, err
+	}
+	if !are && orNear {
+		if are, err = s.areNear(ctx, own, other); err != nil {
+			return false, err
+		}
+	}
+	if !are {
+		return false, nil
+	}
+	distinct, err := s.areDistinct(ctx, own.number, other)
+	return !distinct, err
+}
+
+// areSimilar reports whether either patient's details find the other. own holds the details of n. The checks of both
 // patients make the same two comparisons, so they agree.
-func (s *server) areDuplicates(ctx context.Context, n, other fhir.Number, own matching.Details) (bool, error) {
+func (s *server) areSimilar(ctx context.Context, n, other fhir.Number, own matching.Details) (bool, error) {
 	forth, err := s.matcher.Score(ctx, other, own)
 	if err != nil || forth.Number != other {
 		return false, err
@@ -145,13 +208,9 @@ func (s *server) areDuplicates(ctx context.Context, n, other fhir.Number, own ma
 	}
 	similar, err := s.finds(ctx, own, forth)
 	if err == nil && !similar {
-		similar, err = s.finds(ctx, theirs, back)
+		return s.finds(ctx, theirs, back)
 	}
-	if err != nil || !similar {
-		return false, err
-	}
-	distinct, err := s.areDistinct(ctx, n, other)
-	return !distinct, err
+	return similar, err
 }
 
 // finds reports whether a candidate who was scored for the details is a possible duplicate.
@@ -179,10 +238,7 @@ func (s *server) areDistinct(ctx context.Context, a, b fhir.Number) (distinct bo
 			return nil
 		})
 	}
-	if errors.Is(err, people.ErrCircle) {
-		err = nil
-	}
-	return distinct, err
+	return distinct, ignoreCircle(err)
 }
 
 // ruledOut returns the numbers that the back office finds, in this transaction, to belong to other people.
@@ -195,10 +251,14 @@ func ruledOut(tx *txn.Tx) (others []fhir.Number) {
 	return others
 }
 
-// onNotDuplicate clears a possible duplicate in the transaction in which the back office rules it out.
-func onNotDuplicate(tx *txn.Tx, now time.Time) error {
+// onDecision clears a possible duplicate in the transaction in which the back office rules it out. It also requests a
+// check if the transaction deletes a related person, who may be the mother.
+func onDecision(tx *txn.Tx, now time.Time) error {
 	others := ruledOut(tx)
-	if others == nil {
+	unlinks := slices.ContainsFunc(tx.Pending().Writes, func(w record.Write) bool {
+		return w.Key.Table == record.RelatedPersons && w.Version == 0
+	})
+	if others == nil && !unlinks {
 		return nil
 	}
 	s, patient, err := currentState(tx, fhir.Number(tx.Subject()))
@@ -231,8 +291,11 @@ func RequestCheck(tx *txn.Tx, now time.Time) error {
 
 // update changes a patient's state in a transaction.
 func (s *server) update(ctx context.Context, n fhir.Number, change func(*state)) error {
-	now := s.env.Now()
-	return s.env.Store.Update(ctx, record.Subject(n), func(tx *txn.Tx) error {
+	return updateState(ctx, s.env.Store, n, s.env.Now(), change)
+}
+
+func updateState(ctx context.Context, store service.Store, n fhir.Number, now time.Time, change func(*state)) error {
+	return store.Update(ctx, record.Subject(n), func(tx *txn.Tx) error {
 		state, patient, err := currentState(tx, n)
 		if err != nil || patient.Version == 0 {
 			return err

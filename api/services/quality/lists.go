@@ -1,6 +1,7 @@
 package quality
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -20,7 +21,7 @@ import (
 )
 
 // The fields of a state's search document. The numbers are stored. Deceased, superseded and invalidated patients have
-// no document.
+// no fieldNumber, which excludes them from the counts.
 const (
 	fieldNumber index.Field = 1
 	// fieldPractice is absent for restricted patients, which excludes them from a practice's lists and counts.
@@ -34,22 +35,43 @@ const (
 	fieldMobileEnds   index.Field = 6
 	fieldEmailEnds    index.Field = 7
 	fieldBadPhoneEnds index.Field = 8
+	// fieldDuplicate is the NHS number of a patient who has a possible duplicate.
+	fieldDuplicate index.Field = 9
+	// fieldMother holds state.Mothers, and fieldChild the NHS number of a patient who has any.
+	fieldMother index.Field = 10
+	fieldChild  index.Field = 11
 )
 
 // profile indexes by practice and not by issue. Every posting slows down loads, and some issues begin without a write.
+// Few patients have the last two postings.
 var profile = sync.OnceValue(func() *index.Profile {
 	return &index.Profile{Number: 110, Name: "quality", Composites: []index.Composite{
 		{Number: record.FieldPracticeQuality, Parts: []index.Part{{Field: fieldPractice}, {Field: fieldNumber}}, Covers: true},
 		{Number: 11001, Parts: []index.Part{{Field: fieldNumber}}, Covers: true}, // the count of all people
+		{Number: 11002, Parts: []index.Part{{Field: fieldDuplicate}}, Covers: true},
+		{Number: 11003, Parts: []index.Part{{Field: fieldMother}}, Covers: true},
 	}}
 })
 
 func (s state) document() index.Document {
-	if s.Gone {
-		return nil
-	}
 	stored, _ := s.issuesOn(0)
-	d := make(index.Document, 0, 48).With(fieldNumber, string(s.stored.Key.Subject))
+	d, number := make(index.Document, 0, 48), string(s.stored.Key.Subject)
+	if stored.has(possibleDuplicate) {
+		d = d.With(fieldDuplicate, number)
+	}
+	if len(s.Mothers) > 0 {
+		d = d.With(fieldChild, number)
+	}
+	for _, mother := range s.Mothers {
+		d = d.With(fieldMother, string(mother))
+	}
+	switch {
+	case s.Gone && len(d) == 0:
+		return nil
+	case s.Gone:
+		return d.With(fieldIssues, strconv.FormatInt(int64(stored), 36))
+	}
+	d = d.With(fieldNumber, number)
 	if !s.Restricted {
 		d = d.With(fieldPractice, s.Practice)
 	}
@@ -64,8 +86,9 @@ func (s state) document() index.Document {
 }
 
 const (
-	queryName = "quality/1"
-	tallyName = "quality/tally"
+	queryName           = "quality/1"
+	tallyName           = "quality/tally"
+	duplicatesQueryName = "quality/duplicates"
 	// searchLimit limits one search. lastNumber is the largest ten-digit number.
 	searchLimit = 5000
 	lastNumber  = 9_999_999_999
@@ -98,6 +121,41 @@ func (s selection) query(low, high int64) *index.Query {
 	}
 }
 
+// duplicatesQuery is like query, but selects from the patients who have a possible duplicate, by their own posting.
+func (s selection) duplicatesQuery(low, high int64) *index.Query {
+	q := selection{on: s.on}.query(low, high)
+	q.Name, q.Any[0][0].Fields = duplicatesQueryName, []index.Field{fieldDuplicate}
+	q.Check = func(d index.Document) (index.Match, bool) {
+		has := strconv.FormatInt(int64(documentIssues(d, s.on)), 36)
+		return index.Match{Subject: d.First(fieldDuplicate) + " " + has, Score: 1}, true
+	}
+	return q
+}
+
+// makeDuplicatesQuery is the index.QueryMaker of duplicatesQueryName.
+func makeDuplicatesQuery(args []byte) (*index.Query, error) {
+	return rebuild(args, selection.duplicatesQuery)
+}
+
+// backfillDuplicateList adds the posting of the back office's list to a state that an earlier release wrote.
+func backfillDuplicateList(of record.Record) (record.Subject, txn.Func) {
+	if !bytes.Contains(of.Body, []byte(`"d":[`)) {
+		return "", nil
+	}
+	return of.Key.Subject, func(tx *txn.Tx) error {
+		s, err := readState(tx, tx.Subject())
+		if err != nil {
+			return err
+		}
+		if s.stored.Version != 0 {
+			then := time.UnixMicro(of.Time)
+			all, _ := s.issuesOn(today(then))
+			s.put(tx, s.stored.Body, all, then)
+		}
+		return nil
+	}
+}
+
 // documentIssues returns a patient's issues on a day.
 func documentIssues(d index.Document, on day) issues {
 	var v [fieldBadPhoneEnds + 1]int64
@@ -125,18 +183,23 @@ func (s selection) tallyQuery(low int64, first int) *index.Query {
 }
 
 // page returns at least the first patients from the NHS number low, in order, or all if there are fewer.
+// Without a practice it lists the patients who have a possible duplicate.
 func (s selection) page(ctx context.Context, env *service.Env, low int64, first int) (found []index.Match, _ error) {
 	if low > lastNumber {
 		return nil, nil
 	}
-	totals, ok, err := service.Tally(ctx, env, 0, s.tallyQuery(low, first))
-	if ok || err != nil {
-		for _, item := range totals.First {
-			found = append(found, index.Match{Subject: item})
+	query := s.duplicatesQuery
+	if s.practice != "" {
+		totals, ok, err := service.Tally(ctx, env, 0, s.tallyQuery(low, first))
+		if ok || err != nil {
+			for _, item := range totals.First {
+				found = append(found, index.Match{Subject: item})
+			}
+			return found, err
 		}
-		return found, err
+		query = s.query
 	}
-	err = service.Sweep(ctx, env.Store, 0, low, lastNumber, s.query, func(more []index.Match, _ int64) bool {
+	err := service.Sweep(ctx, env.Store, 0, low, lastNumber, query, func(more []index.Match, _ int64) bool {
 		found = append(found, more...)
 		return len(found) < first
 	})
@@ -186,13 +249,9 @@ type tally struct {
 
 // begin returns an empty tally as of now.
 func (s *server) begin(ctx context.Context) (tally, error) {
-	whole := s.backfilled.Load()
-	if !whole {
-		var err error
-		if whole, err = s.env.Cluster.Backfilled(ctx, backfillName); err != nil {
-			return tally{}, err
-		}
-		s.backfilled.Store(whole)
+	whole, err := s.isBackfilled(ctx, backfillName, &s.backfilled)
+	if err != nil {
+		return tally{}, err
 	}
 	return tally{AsOf: s.env.Now().UTC().Truncate(time.Second), Partial: !whole}, nil
 }

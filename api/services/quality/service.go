@@ -14,6 +14,7 @@ import (
 	"vertebra/api/framework/matching"
 	"vertebra/api/framework/paging"
 	"vertebra/api/framework/people"
+	"vertebra/api/framework/rest"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
@@ -23,8 +24,9 @@ import (
 	"vertebra/storage/record"
 )
 
-// backfillName identifies the service's backfill. It is persisted and must not change.
-const backfillName = "quality"
+// These identify the backfills that give every patient a state, and that complete the back office's list. They are
+// persisted and must not change.
+const backfillName, listBackfillName = "quality", "duplicate-list"
 
 // Config configures the service.
 type Config struct {
@@ -45,7 +47,10 @@ func (c Config) New(env *service.Env) service.Module {
 		Access: service.Access{Policy: table, Allow: allow},
 		Errors: service.ErrorFormat{Codes: errorCodes},
 		Storage: service.Storage{
-			Queries: map[string]index.QueryMaker{queryName: makeQuery, tallyName: makeTally},
+			Queries: map[string]index.QueryMaker{
+				queryName: makeQuery, tallyName: makeTally,
+				duplicatesQueryName: makeDuplicatesQuery, childrenQueryName: makeChildrenQuery,
+			},
 			Backfills: []service.Backfill{
 				{Name: backfillName, Table: record.Demographics, Update: backfill},
 				{Name: "ended-registrations", Table: record.Demographics, Update: backfillLeaves},
@@ -56,6 +61,8 @@ func (c Config) New(env *service.Env) service.Module {
 					Table: record.Demographics, Update: backfillPhoneticNames,
 				},
 				{Name: "possible-duplicates", Table: record.Quality, Update: backfillDuplicates},
+				{Name: "near-matches", Since: versions.Release11, Table: record.Demographics, Update: backfillNearMatches},
+				{Name: listBackfillName, Since: versions.Release11, Table: record.Quality, Update: backfillDuplicateList},
 			},
 		},
 		Hooks: service.Hooks{
@@ -74,6 +81,7 @@ func (c Config) New(env *service.Env) service.Module {
 var table = access.Policy{
 	{Operation: "ReadIssues", Worker: access.Open, Application: access.Open, Privileged: access.Open, Patient: access.OwnRecord, APIs: apis},
 	{Operation: "ConfirmRecord", Worker: access.Open, Patient: access.OwnRecord, APIs: apis},
+	{Operation: "ReportDuplicate", Worker: access.Open, Application: access.Open, Privileged: access.Open, APIs: apis},
 	{Operation: "ListIssues", Worker: access.Conditional, APIs: apis},
 	{Operation: "SummariseIssues", Worker: access.Conditional, APIs: apis},
 }
@@ -94,8 +102,21 @@ type server struct {
 	vertebrav1.UnsafeQualityServer
 	env     *service.Env
 	matcher matching.Matcher
-	// backfilled is set once every person is known to have a state.
-	backfilled atomic.Bool
+	// backfilled is set once every person is known to have a state, and listed once the back office's list is complete.
+	backfilled, listed atomic.Bool
+}
+
+// isBackfilled reports whether a backfill has finished, and remembers that in done.
+func (s *server) isBackfilled(ctx context.Context, name string, done *atomic.Bool) (bool, error) {
+	if done.Load() {
+		return true, nil
+	}
+	finished, err := s.env.Cluster.Backfilled(ctx, name)
+	if err != nil {
+		return false, err
+	}
+	done.Store(finished)
+	return finished, nil
 }
 
 // authoriseNumber parses the NHS number in a path, and checks that the caller may access it.
@@ -145,8 +166,7 @@ func (s *server) ReadIssues(ctx context.Context, r *vertebrav1.PersonQualityRequ
 				Code     string `json:"code"`
 				Severity string `json:"severity"`
 				Since    string `json:"since"`
-
-				Duplicates []fhir.Number `json:"duplicates,omitempty"`
+				duplicateDetails
 			}
 			resp := struct {
 				Number    fhir.Number `json:"nhsNumber"`
@@ -222,6 +242,16 @@ func (s *server) ListIssues(ctx context.Context, r *vertebrav1.ListIssuesRequest
 		if err != nil {
 			return fhir.Response{}, err
 		}
+		complete := true
+		if asked.practice == "" {
+			if !s.env.Supports(versions.Release11) {
+				return fhir.Response{}, rest.Error(503, "transient",
+					"Duplicates can be listed only by practice until the cluster's upgrade is finalised")
+			}
+			if complete, err = s.isBackfilled(ctx, listBackfillName, &s.listed); err != nil {
+				return fhir.Response{}, err
+			}
+		}
 		var found []index.Match
 		asked.on = today(s.env.Now())
 		if asked.having != 0 { // 0 if the code and severity contradict each other
@@ -235,10 +265,11 @@ func (s *server) ListIssues(ctx context.Context, r *vertebrav1.ListIssuesRequest
 			Issues []string `json:"issues"`
 		}
 		page := struct {
-			Practice string   `json:"practice"`
+			Practice string   `json:"practice,omitempty"`
 			People   []listed `json:"people"`
 			Next     string   `json:"next,omitempty"`
-		}{Practice: asked.practice, People: make([]listed, min(len(found), limit))}
+			Partial  bool     `json:"partial,omitempty"`
+		}{Practice: asked.practice, People: make([]listed, min(len(found), limit)), Partial: !complete}
 		if len(found) > limit {
 			last, _ := issuesOf(found[limit-1])
 			if page.Next, err = s.env.Pager.SealNumber(ctx, list, fhir.Number(last)); err != nil {
@@ -251,7 +282,11 @@ func (s *server) ListIssues(ctx context.Context, r *vertebrav1.ListIssuesRequest
 			number, has := issuesOf(found[i])
 			return steps.View(ctx, record.Subject(number), func(r record.Reader) error {
 				holder, err := people.HolderOf(r, fhir.Number(number))
-				if err == nil && holder.Security == people.Unrestricted {
+				shown := holder.Security == people.Unrestricted
+				if asked.practice == "" { // a merged or invalidated number keeps its reports until its next check
+					shown = holder.Into == "" && !holder.Invalidated
+				}
+				if err == nil && shown {
 					page.People[i].Number = number
 					for _, one := range has.sorted() {
 						page.People[i].Issues = append(page.People[i].Issues, codes[one])
@@ -274,8 +309,8 @@ func parseList(parameters map[string][]string, caller access.Caller) (asked sele
 	if err != nil {
 		return asked, "", 0, err
 	}
-	if query["practice"] == "" {
-		return asked, "", 0, service.BadField("practice", "is required")
+	if query["practice"] == "" && !strings.EqualFold(query["code"], codes[possibleDuplicate]) {
+		return asked, "", 0, service.BadField("practice", "is required, unless the code is possible-duplicate")
 	}
 	if asked.practice, err = authorisePractice(caller, query); err != nil {
 		return asked, "", 0, err

@@ -13,6 +13,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/calendar"
 	"vertebra/api/framework/fact"
+	"vertebra/api/framework/matching"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
@@ -29,7 +30,7 @@ type state struct {
 	// If set, Leaves is the first day on which the patient is no longer registered with Practice.
 	Leaves      day         `json:"l,omitempty"`
 	ContactEnds contactEnds `json:"e,omitzero"`
-	// Gone marks a deceased, superseded or invalidated patient, who has no issues.
+	// Gone marks a deceased, superseded or invalidated patient, who has no issues unless there are Reports.
 	Gone       bool `json:"g,omitempty"`
 	Restricted bool `json:"r,omitempty"`
 	// Serious is whether there was a serious issue when the state was written.
@@ -37,6 +38,10 @@ type state struct {
 	// Identity is a hash of the details used to find Duplicates.
 	Identity   uint32        `json:"i"`
 	Duplicates []fhir.Number `json:"d,omitempty"`
+	// Reports holds the duplicates that clients have reported, and Mothers the numbers under which birth notifications
+	// name the patient's mother. Both wait for versions.Release11, because an older node would drop them.
+	Reports []report      `json:"t,omitempty"`
+	Mothers []fhir.Number `json:"m,omitempty"`
 	// Asked is the version of this record that requested the pending duplicate check, or 0.
 	Asked uint64 `json:"a,omitempty"`
 
@@ -67,10 +72,23 @@ func (s state) stale() day {
 
 // issuesOn returns the patient's issues on a day, and when each began.
 func (s state) issuesOn(d day) (all issues, since [issueKinds]day) {
-	if s.Gone {
-		return 0, since
+	if !s.Gone {
+		since = s.sinceOn(d)
 	}
-	since = s.Since
+	for _, r := range s.Reports {
+		if since[possibleDuplicate] == 0 || r.Day < since[possibleDuplicate] {
+			since[possibleDuplicate] = r.Day
+		}
+	}
+	for i := range issueKinds {
+		all = all.with(i, since[i] != 0)
+	}
+	return all, since
+}
+
+// sinceOn returns Since with the time-based issues of a day.
+func (s state) sinceOn(d day) [issueKinds]day {
+	since := s.Since
 	if since[implausibleAge] == 0 && s.TooOld.reachedBy(d) {
 		since[implausibleAge] = s.TooOld
 	}
@@ -81,10 +99,7 @@ func (s state) issuesOn(d day) (all issues, since [issueKinds]day) {
 	if s.stale().reachedBy(d) {
 		since[unconfirmed] = s.stale()
 	}
-	for i := range issueKinds {
-		all = all.with(i, since[i] != 0)
-	}
-	return all, since
+	return since
 }
 
 // after returns the state that results from writing a Patient on the given day.
@@ -117,6 +132,12 @@ func (s state) after(patient *people.Version, on day) state {
 	if order := patient.BirthOrder(); order > 1 { // most patients keep the hash of earlier releases
 		identity = append(identity, strconv.Itoa(order))
 	}
+	if !p.HasAddress || bytes.Count(patient.Address, []byte(`"postalCode"`)) > 1 {
+		identity = append(identity, matching.CurrentPostcodes(patient.Fields, on.start())...)
+	}
+	if patient.Status.State == people.Invalidated { // an erasure must leave only what the last check needs
+		s.Mothers, s.Reports = nil, withoutTexts(s.Reports)
+	}
 	s.Identity = uint32(xxhash.Sum64String(strings.Join(identity, "\x00")))
 	return s
 }
@@ -136,8 +157,10 @@ func (s *state) setDuplicates(numbers []fhir.Number, on day) {
 	}
 }
 
-// dropDuplicates removes possible duplicates. It requests a check, so that one in progress cannot restore them.
+// dropDuplicates removes possible duplicates and their reports. It requests a check, so that one in progress cannot
+// restore them.
 func (s *state) dropDuplicates(others []fhir.Number, on day) {
+	s.Reports = slices.DeleteFunc(s.Reports, func(r report) bool { return slices.Contains(others, r.Other) })
 	s.setDuplicates(slices.DeleteFunc(s.Duplicates, func(d fhir.Number) bool { return slices.Contains(others, d) }), on)
 	s.requestCheck()
 }
@@ -163,6 +186,12 @@ func (s state) write(tx *txn.Tx, now time.Time, emit bool, version uint64) error
 	if err != nil || bytes.Equal(body, s.stored.Body) {
 		return err
 	}
+	s.put(tx, body, all, now)
+	return nil
+}
+
+// put stores the state's encoding with its postings and timer. all holds the issues at now.
+func (s state) put(tx *txn.Tx, body []byte, all issues, now time.Time) {
 	w := record.Write{Key: s.stored.Key, Version: s.stored.Version + 1, Body: body, Document: s.document()}
 	for _, p := range profile().Postings(w.Document) {
 		w.Postings = append(w.Postings, record.Posting(p))
@@ -179,7 +208,6 @@ func (s state) write(tx *txn.Tx, now time.Time, emit bool, version uint64) error
 	}
 	tx.Require(w.Key, s.stored.Version)
 	tx.Put(w)
-	return nil
 }
 
 // onMutation updates the state in any transaction that writes a Patient. A client's change may emit an event, and is
@@ -187,7 +215,7 @@ func (s state) write(tx *txn.Tx, now time.Time, emit bool, version uint64) error
 // and only a load's events, emits nothing and joins its slot's queue.
 func onMutation(tx *txn.Tx, patients []people.Change, now time.Time) error {
 	if len(patients) == 0 {
-		return onNotDuplicate(tx, now)
+		return onDecision(tx, now)
 	}
 	m, subject, patient := tx.Pending(), record.Subject(patients[0].Number), &patients[0].After
 	old, err := readState(tx.Untracked(), subject)

@@ -7,9 +7,10 @@
 //     pointers and prescriptions go straight to the stored keys, unless another patient has their ID. Set aside the
 //     lines of numbers that any line merges, sorted by their group: the numbers that merges connect.
 //  3. Load the lines of each group in order, in the same way.
-//  4. Run the duplicate checks of each birth date, and sort the stored keys (storage.Layout).
-//  5. Write the keys to the archive as snapshot parts.
-//  6. Read the parts back, and commit the backup.
+//  4. Find the near matches at each postcode, by which steps 2 and 3 have also sorted the patients' details.
+//  5. Run the duplicate checks of each birth date, add the near matches, and sort the stored keys (storage.Layout).
+//  6. Write the keys to the archive as snapshot parts.
+//  7. Read the parts back, and commit the backup.
 //
 // The partitions of a step are independent, and run on all cores. These invariants allow a resume after a crash:
 //

@@ -61,6 +61,7 @@ const (
 	Reading Step = iota + 1
 	Loading
 	Merging
+	Pairing
 	Matching
 	Writing
 	Verifying
@@ -70,7 +71,8 @@ const (
 func (s Step) String() string {
 	return [...]string{
 		Reading: "reading", Loading: "building records", Merging: "applying merges",
-		Matching: "finding duplicates", Writing: "writing the backup", Verifying: "verifying the backup",
+		Pairing: "finding near matches", Matching: "finding duplicates",
+		Writing: "writing the backup", Verifying: "verifying the backup",
 	}[s]
 }
 

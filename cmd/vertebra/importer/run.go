@@ -39,13 +39,14 @@ const (
 
 // The spools of an import.
 const (
-	byNumber = iota // seeds, by NHS number and position
-	byGroup         // seeds of merged numbers, by group and position
-	byBirth         // each patient's records, by birth date and NHS number
-	byKey           // stored keys, in the ranges of the layout
-	links           // the two numbers of each merge
-	findings        // invalid lines, rejections and warnings, by kind and position
-	ids             // the patient of each line with a unique ID, by ID and position
+	byNumber   = iota // seeds, by NHS number and position
+	byGroup           // seeds of merged numbers, by group and position
+	byPostcode        // each patient's details, by postcode and NHS number
+	byBirth           // each patient's near matches and records, by birth date and NHS number
+	byKey             // stored keys, in the ranges of the layout
+	links             // the two numbers of each merge
+	findings          // invalid lines, rejections and warnings, by kind and position
+	ids               // the patient of each line with a unique ID, by ID and position
 	spoolCount
 )
 
@@ -123,7 +124,9 @@ func (j *job) start(ctx context.Context) error {
 	}
 	n := j.state.Partitions
 	j.layout = storage.NewLayout(bounds, n)
-	counts := [...]int{byNumber: n, byGroup: n, byBirth: n, byKey: j.layout.Ranges(), links: 1, findings: 1, ids: 1}
+	counts := [...]int{
+		byNumber: n, byGroup: n, byPostcode: n, byBirth: n, byKey: j.layout.Ranges(), links: 1, findings: 1, ids: 1,
+	}
 	for i, partitions := range counts {
 		if !resumed {
 			j.state.Extents[i] = make([]spool.Extent, partitions)
@@ -183,6 +186,8 @@ func (j *job) runStep(ctx context.Context) (err error) {
 		if err == nil && j.state.People == 0 {
 			err = ErrNoPatients
 		}
+	case Pairing:
+		err = j.eachPartition(ctx, func(ctx context.Context, w *worker, n int) error { return w.pair(ctx, n) })
 	case Matching:
 		err = j.eachPartition(ctx, func(ctx context.Context, w *worker, n int) error { return w.match(ctx, n) })
 		if err == nil {

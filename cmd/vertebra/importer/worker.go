@@ -3,9 +3,11 @@ package importer
 import (
 	"bytes"
 	"context"
+	"maps"
 	"slices"
 	"time"
 
+	"vertebra/api/fhir"
 	"vertebra/api/load"
 	"vertebra/api/server/offline"
 	"vertebra/storage"
@@ -100,6 +102,9 @@ func (w *worker) sortByBirth(subject record.Subject, versions []offline.Version)
 	if slices.ContainsFunc(versions, func(v offline.Version) bool { return v.Key.Table == record.Demographics }) {
 		w.counts.People++
 	}
+	if err := w.sortByPostcode(subject, versions); err != nil {
+		return err
+	}
 	birth := offline.BirthDate(versions)
 	if birth == "" {
 		return w.encode(versions)
@@ -114,7 +119,7 @@ func (w *worker) sortByBirth(subject record.Subject, versions []offline.Version)
 		}
 	}
 	versions = slices.DeleteFunc(versions, isClinical)
-	w.key, w.value = append(append(w.key[:0], birth...), subject...), offline.AppendVersions(w.value[:0], versions)
+	w.key, w.value = appendBirthKey(w.key[:0], birth, subject, recordsSuffix), offline.AppendVersions(w.value[:0], versions)
 	return addGrouped(w.spools[byBirth], dateBytes, w.key, w.value)
 }
 
@@ -122,22 +127,37 @@ func (w *worker) sortByBirth(subject record.Subject, versions []offline.Version)
 // date to the cluster if its patients do not fit in memory.
 func (w *worker) match(ctx context.Context, n int) error {
 	var size int64 // of the current birth date
+	// near has the near matches of the patients in the engine, and next those of the patient whose records follow.
+	near, next := map[record.Subject][]fhir.Number{}, []fhir.Number(nil)
 	finish := func() (err error) {
 		if size > w.groupBytes {
 			err = w.engine.PostponeChecks()
 		} else {
 			err = w.engine.CheckDuplicates(ctx)
 		}
-		if err == nil {
-			err = w.encode(w.engine.TakeHistory())
-		}
 		if err != nil {
+			return err
+		}
+		for _, subject := range slices.Sorted(maps.Keys(near)) {
+			if err := w.engine.AddDuplicates(subject, near[subject]); err != nil {
+				return err
+			}
+		}
+		clear(near)
+		if err := w.encode(w.engine.TakeHistory()); err != nil {
 			return err
 		}
 		return w.engine.Drain(func(_ record.Subject, versions []offline.Version) error { return w.encode(versions) })
 	}
 	visit := func(key, value []byte) error {
-		subject := record.Subject(key[dateBytes:])
+		subject, suffix := record.Subject(key[dateBytes:][:numberBytes]), key[dateBytes+numberBytes:]
+		if string(suffix) != recordsSuffix {
+			next = append(next, fhir.Number(suffix[:numberBytes]))
+			return nil
+		}
+		if next != nil {
+			near[subject], next = next, nil
+		}
 		versions, err := offline.DecodeVersions(subject, bytes.Clone(value))
 		if err != nil {
 			return err

@@ -87,7 +87,7 @@ func TestImportProgress(t *testing.T) {
 			show(importer.Progress{Step: importer.Matching, Done: done, Total: 100})
 			time.Sleep(cli.ProgressEvery / 2)
 		}
-		if want := "step 4 of 6, finding duplicates, 50 %, 25s left in this step\n"; out.String() != want {
+		if want := "step 5 of 7, finding duplicates, 50 %, 25s left in this step\n"; out.String() != want {
 			t.Errorf("got %q, want %q", out.String(), want)
 		}
 	})

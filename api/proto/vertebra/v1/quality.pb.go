@@ -67,9 +67,62 @@ func (x *PersonQualityRequest) GetNhsNumber() string {
 	return ""
 }
 
+type ReportDuplicateRequest struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	NhsNumber string                 `protobuf:"bytes,1,opt,name=nhs_number,json=nhsNumber,proto3" json:"nhs_number,omitempty"`
+	// The other NHS number and the reason: {"nhsNumber": "…", "reason": "…"}.
+	Body          *httpbody.HttpBody `protobuf:"bytes,2,opt,name=body,proto3" json:"body,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReportDuplicateRequest) Reset() {
+	*x = ReportDuplicateRequest{}
+	mi := &file_vertebra_v1_quality_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReportDuplicateRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReportDuplicateRequest) ProtoMessage() {}
+
+func (x *ReportDuplicateRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_vertebra_v1_quality_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReportDuplicateRequest.ProtoReflect.Descriptor instead.
+func (*ReportDuplicateRequest) Descriptor() ([]byte, []int) {
+	return file_vertebra_v1_quality_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *ReportDuplicateRequest) GetNhsNumber() string {
+	if x != nil {
+		return x.NhsNumber
+	}
+	return ""
+}
+
+func (x *ReportDuplicateRequest) GetBody() *httpbody.HttpBody {
+	if x != nil {
+		return x.Body
+	}
+	return nil
+}
+
 type ListIssuesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The practice's ODS code. Required.
+	// The practice's ODS code. Only the back office may omit it, and only with the code possible-duplicate.
 	Practice *string `protobuf:"bytes,1,opt,name=practice,proto3,oneof" json:"practice,omitempty"`
 	// Only people with this issue, such as no-email.
 	Code *string `protobuf:"bytes,2,opt,name=code,proto3,oneof" json:"code,omitempty"`
@@ -87,7 +140,7 @@ type ListIssuesRequest struct {
 
 func (x *ListIssuesRequest) Reset() {
 	*x = ListIssuesRequest{}
-	mi := &file_vertebra_v1_quality_proto_msgTypes[1]
+	mi := &file_vertebra_v1_quality_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -99,7 +152,7 @@ func (x *ListIssuesRequest) String() string {
 func (*ListIssuesRequest) ProtoMessage() {}
 
 func (x *ListIssuesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_vertebra_v1_quality_proto_msgTypes[1]
+	mi := &file_vertebra_v1_quality_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -112,7 +165,7 @@ func (x *ListIssuesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListIssuesRequest.ProtoReflect.Descriptor instead.
 func (*ListIssuesRequest) Descriptor() ([]byte, []int) {
-	return file_vertebra_v1_quality_proto_rawDescGZIP(), []int{1}
+	return file_vertebra_v1_quality_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *ListIssuesRequest) GetPractice() string {
@@ -169,7 +222,7 @@ type SummariseIssuesRequest struct {
 
 func (x *SummariseIssuesRequest) Reset() {
 	*x = SummariseIssuesRequest{}
-	mi := &file_vertebra_v1_quality_proto_msgTypes[2]
+	mi := &file_vertebra_v1_quality_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -181,7 +234,7 @@ func (x *SummariseIssuesRequest) String() string {
 func (*SummariseIssuesRequest) ProtoMessage() {}
 
 func (x *SummariseIssuesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_vertebra_v1_quality_proto_msgTypes[2]
+	mi := &file_vertebra_v1_quality_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -194,7 +247,7 @@ func (x *SummariseIssuesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SummariseIssuesRequest.ProtoReflect.Descriptor instead.
 func (*SummariseIssuesRequest) Descriptor() ([]byte, []int) {
-	return file_vertebra_v1_quality_proto_rawDescGZIP(), []int{2}
+	return file_vertebra_v1_quality_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *SummariseIssuesRequest) GetPractice() string {
@@ -218,7 +271,11 @@ const file_vertebra_v1_quality_proto_rawDesc = "" +
 	"\x19vertebra/v1/quality.proto\x12\vvertebra.v1\x1a\x1cgoogle/api/annotations.proto\x1a\x19google/api/httpbody.proto\x1a\x1evertebra/v1/demographics.proto\"5\n" +
 	"\x14PersonQualityRequest\x12\x1d\n" +
 	"\n" +
-	"nhs_number\x18\x01 \x01(\tR\tnhsNumber\"\x8d\x02\n" +
+	"nhs_number\x18\x01 \x01(\tR\tnhsNumber\"a\n" +
+	"\x16ReportDuplicateRequest\x12\x1d\n" +
+	"\n" +
+	"nhs_number\x18\x01 \x01(\tR\tnhsNumber\x12(\n" +
+	"\x04body\x18\x02 \x01(\v2\x14.google.api.HttpBodyR\x04body\"\x8d\x02\n" +
 	"\x11ListIssuesRequest\x12\x1f\n" +
 	"\bpractice\x18\x01 \x01(\tH\x00R\bpractice\x88\x01\x01\x12\x17\n" +
 	"\x04code\x18\x02 \x01(\tH\x01R\x04code\x88\x01\x01\x12\x1f\n" +
@@ -234,11 +291,12 @@ const file_vertebra_v1_quality_proto_rawDesc = "" +
 	"\x16SummariseIssuesRequest\x12\x1f\n" +
 	"\bpractice\x18\x01 \x01(\tH\x00R\bpractice\x88\x01\x01\x120\n" +
 	"\afurther\x18d \x03(\v2\x16.vertebra.v1.ParameterR\afurtherB\v\n" +
-	"\t_practice2\xdb\x03\n" +
+	"\t_practice2\xea\x04\n" +
 	"\aQuality\x12t\n" +
 	"\n" +
 	"ReadIssues\x12!.vertebra.v1.PersonQualityRequest\x1a\x14.google.api.HttpBody\"-\x82\xd3\xe4\x93\x02'\x12%/data-quality/v1/Patient/{nhs_number}\x12\x84\x01\n" +
-	"\rConfirmRecord\x12!.vertebra.v1.PersonQualityRequest\x1a\x14.google.api.HttpBody\":\x82\xd3\xe4\x93\x024\"2/data-quality/v1/Patient/{nhs_number}/confirmation\x12c\n" +
+	"\rConfirmRecord\x12!.vertebra.v1.PersonQualityRequest\x1a\x14.google.api.HttpBody\":\x82\xd3\xe4\x93\x024\"2/data-quality/v1/Patient/{nhs_number}/confirmation\x12\x8c\x01\n" +
+	"\x0fReportDuplicate\x12#.vertebra.v1.ReportDuplicateRequest\x1a\x14.google.api.HttpBody\">\x82\xd3\xe4\x93\x028:\x04body\"0/data-quality/v1/Patient/{nhs_number}/duplicates\x12c\n" +
 	"\n" +
 	"ListIssues\x12\x1e.vertebra.v1.ListIssuesRequest\x1a\x14.google.api.HttpBody\"\x1f\x82\xd3\xe4\x93\x02\x19\x12\x17/data-quality/v1/issues\x12n\n" +
 	"\x0fSummariseIssues\x12#.vertebra.v1.SummariseIssuesRequest\x1a\x14.google.api.HttpBody\" \x82\xd3\xe4\x93\x02\x1a\x12\x18/data-quality/v1/summaryB+Z)vertebra/api/proto/vertebra/v1;vertebrav1b\x06proto3"
@@ -255,30 +313,34 @@ func file_vertebra_v1_quality_proto_rawDescGZIP() []byte {
 	return file_vertebra_v1_quality_proto_rawDescData
 }
 
-var file_vertebra_v1_quality_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
+var file_vertebra_v1_quality_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
 var file_vertebra_v1_quality_proto_goTypes = []any{
 	(*PersonQualityRequest)(nil),   // 0: vertebra.v1.PersonQualityRequest
-	(*ListIssuesRequest)(nil),      // 1: vertebra.v1.ListIssuesRequest
-	(*SummariseIssuesRequest)(nil), // 2: vertebra.v1.SummariseIssuesRequest
-	(*Parameter)(nil),              // 3: vertebra.v1.Parameter
+	(*ReportDuplicateRequest)(nil), // 1: vertebra.v1.ReportDuplicateRequest
+	(*ListIssuesRequest)(nil),      // 2: vertebra.v1.ListIssuesRequest
+	(*SummariseIssuesRequest)(nil), // 3: vertebra.v1.SummariseIssuesRequest
 	(*httpbody.HttpBody)(nil),      // 4: google.api.HttpBody
+	(*Parameter)(nil),              // 5: vertebra.v1.Parameter
 }
 var file_vertebra_v1_quality_proto_depIdxs = []int32{
-	3, // 0: vertebra.v1.ListIssuesRequest.further:type_name -> vertebra.v1.Parameter
-	3, // 1: vertebra.v1.SummariseIssuesRequest.further:type_name -> vertebra.v1.Parameter
-	0, // 2: vertebra.v1.Quality.ReadIssues:input_type -> vertebra.v1.PersonQualityRequest
-	0, // 3: vertebra.v1.Quality.ConfirmRecord:input_type -> vertebra.v1.PersonQualityRequest
-	1, // 4: vertebra.v1.Quality.ListIssues:input_type -> vertebra.v1.ListIssuesRequest
-	2, // 5: vertebra.v1.Quality.SummariseIssues:input_type -> vertebra.v1.SummariseIssuesRequest
-	4, // 6: vertebra.v1.Quality.ReadIssues:output_type -> google.api.HttpBody
-	4, // 7: vertebra.v1.Quality.ConfirmRecord:output_type -> google.api.HttpBody
-	4, // 8: vertebra.v1.Quality.ListIssues:output_type -> google.api.HttpBody
-	4, // 9: vertebra.v1.Quality.SummariseIssues:output_type -> google.api.HttpBody
-	6, // [6:10] is the sub-list for method output_type
-	2, // [2:6] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	4, // 0: vertebra.v1.ReportDuplicateRequest.body:type_name -> google.api.HttpBody
+	5, // 1: vertebra.v1.ListIssuesRequest.further:type_name -> vertebra.v1.Parameter
+	5, // 2: vertebra.v1.SummariseIssuesRequest.further:type_name -> vertebra.v1.Parameter
+	0, // 3: vertebra.v1.Quality.ReadIssues:input_type -> vertebra.v1.PersonQualityRequest
+	0, // 4: vertebra.v1.Quality.ConfirmRecord:input_type -> vertebra.v1.PersonQualityRequest
+	1, // 5: vertebra.v1.Quality.ReportDuplicate:input_type -> vertebra.v1.ReportDuplicateRequest
+	2, // 6: vertebra.v1.Quality.ListIssues:input_type -> vertebra.v1.ListIssuesRequest
+	3, // 7: vertebra.v1.Quality.SummariseIssues:input_type -> vertebra.v1.SummariseIssuesRequest
+	4, // 8: vertebra.v1.Quality.ReadIssues:output_type -> google.api.HttpBody
+	4, // 9: vertebra.v1.Quality.ConfirmRecord:output_type -> google.api.HttpBody
+	4, // 10: vertebra.v1.Quality.ReportDuplicate:output_type -> google.api.HttpBody
+	4, // 11: vertebra.v1.Quality.ListIssues:output_type -> google.api.HttpBody
+	4, // 12: vertebra.v1.Quality.SummariseIssues:output_type -> google.api.HttpBody
+	8, // [8:13] is the sub-list for method output_type
+	3, // [3:8] is the sub-list for method input_type
+	3, // [3:3] is the sub-list for extension type_name
+	3, // [3:3] is the sub-list for extension extendee
+	0, // [0:3] is the sub-list for field type_name
 }
 
 func init() { file_vertebra_v1_quality_proto_init() }
@@ -287,15 +349,15 @@ func file_vertebra_v1_quality_proto_init() {
 		return
 	}
 	file_vertebra_v1_demographics_proto_init()
-	file_vertebra_v1_quality_proto_msgTypes[1].OneofWrappers = []any{}
 	file_vertebra_v1_quality_proto_msgTypes[2].OneofWrappers = []any{}
+	file_vertebra_v1_quality_proto_msgTypes[3].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_vertebra_v1_quality_proto_rawDesc), len(file_vertebra_v1_quality_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   3,
+			NumMessages:   4,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -22,6 +22,7 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	Quality_ReadIssues_FullMethodName      = "/vertebra.v1.Quality/ReadIssues"
 	Quality_ConfirmRecord_FullMethodName   = "/vertebra.v1.Quality/ConfirmRecord"
+	Quality_ReportDuplicate_FullMethodName = "/vertebra.v1.Quality/ReportDuplicate"
 	Quality_ListIssues_FullMethodName      = "/vertebra.v1.Quality/ListIssues"
 	Quality_SummariseIssues_FullMethodName = "/vertebra.v1.Quality/SummariseIssues"
 )
@@ -40,7 +41,9 @@ type QualityClient interface {
 	ReadIssues(ctx context.Context, in *PersonQualityRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
 	// Confirm that a record is correct. A confirmation lasts three years.
 	ConfirmRecord(ctx context.Context, in *PersonQualityRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
-	// List a practice's patients who have issues. For the practice and the back office.
+	// Report that two NHS numbers belong to one person. Both get the issue possible-duplicate until the back office decides.
+	ReportDuplicate(ctx context.Context, in *ReportDuplicateRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
+	// List a practice's patients who have issues, or for the back office all patients with a possible duplicate.
 	ListIssues(ctx context.Context, in *ListIssuesRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
 	// Count the issues of a practice's patients, or for the back office those of all people.
 	SummariseIssues(ctx context.Context, in *SummariseIssuesRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
@@ -68,6 +71,16 @@ func (c *qualityClient) ConfirmRecord(ctx context.Context, in *PersonQualityRequ
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(httpbody.HttpBody)
 	err := c.cc.Invoke(ctx, Quality_ConfirmRecord_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *qualityClient) ReportDuplicate(ctx context.Context, in *ReportDuplicateRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(httpbody.HttpBody)
+	err := c.cc.Invoke(ctx, Quality_ReportDuplicate_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -108,7 +121,9 @@ type QualityServer interface {
 	ReadIssues(context.Context, *PersonQualityRequest) (*httpbody.HttpBody, error)
 	// Confirm that a record is correct. A confirmation lasts three years.
 	ConfirmRecord(context.Context, *PersonQualityRequest) (*httpbody.HttpBody, error)
-	// List a practice's patients who have issues. For the practice and the back office.
+	// Report that two NHS numbers belong to one person. Both get the issue possible-duplicate until the back office decides.
+	ReportDuplicate(context.Context, *ReportDuplicateRequest) (*httpbody.HttpBody, error)
+	// List a practice's patients who have issues, or for the back office all patients with a possible duplicate.
 	ListIssues(context.Context, *ListIssuesRequest) (*httpbody.HttpBody, error)
 	// Count the issues of a practice's patients, or for the back office those of all people.
 	SummariseIssues(context.Context, *SummariseIssuesRequest) (*httpbody.HttpBody, error)
@@ -127,6 +142,9 @@ func (UnimplementedQualityServer) ReadIssues(context.Context, *PersonQualityRequ
 }
 func (UnimplementedQualityServer) ConfirmRecord(context.Context, *PersonQualityRequest) (*httpbody.HttpBody, error) {
 	return nil, status.Error(codes.Unimplemented, "method ConfirmRecord not implemented")
+}
+func (UnimplementedQualityServer) ReportDuplicate(context.Context, *ReportDuplicateRequest) (*httpbody.HttpBody, error) {
+	return nil, status.Error(codes.Unimplemented, "method ReportDuplicate not implemented")
 }
 func (UnimplementedQualityServer) ListIssues(context.Context, *ListIssuesRequest) (*httpbody.HttpBody, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListIssues not implemented")
@@ -191,6 +209,24 @@ func _Quality_ConfirmRecord_Handler(srv interface{}, ctx context.Context, dec fu
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Quality_ReportDuplicate_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReportDuplicateRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(QualityServer).ReportDuplicate(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Quality_ReportDuplicate_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(QualityServer).ReportDuplicate(ctx, req.(*ReportDuplicateRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Quality_ListIssues_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ListIssuesRequest)
 	if err := dec(in); err != nil {
@@ -241,6 +277,10 @@ var Quality_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ConfirmRecord",
 			Handler:    _Quality_ConfirmRecord_Handler,
+		},
+		{
+			MethodName: "ReportDuplicate",
+			Handler:    _Quality_ReportDuplicate_Handler,
 		},
 		{
 			MethodName: "ListIssues",
