@@ -55,7 +55,11 @@ func TestBackOfficePages(t *testing.T) {
 	v.open("", v.decision("case 1")...).sees(409, "a record has changed", "Gender differs")
 	page, form := v.url.Path, v.decision("case 1")
 	operation := v.open(page, form...).sees(200, "999 500 0156 was merged into 999 500 0148").all(`_operations/([\w-]+)`)
-	if again := v.open(page, form...).sees(200, "was merged").all(`_operations/([\w-]+)`); again[0] != operation[0] {
+	confirmed := "Confirmed on " + v.all(`Confirmed on ([^.]+)`)[0]
+	player.runSteps(t, `> POST //sandbox/v1/clock
+| {"advance":"PT3M"}
+< 200`)
+	if again := v.open(page, form...).sees(200, "was merged", confirmed).all(`_operations/([\w-]+)`); again[0] != operation[0] {
 		t.Error("the repeated form started another operation")
 	}
 	outcome, merge := v.url.Path, page
@@ -74,6 +78,16 @@ func TestBackOfficePages(t *testing.T) {
 	newVisitor(t, "http://"+node.admin+"/console/versions").open("", "number", merged).sees(200, "Merged into "+kept)
 	v.open(start+"example", "", "").sees(200, "PENNYCOOK", "!999 500 0156")
 	v.open(start, "task", "practice", "practice", "Z99999").sees(200, "Unknown practice")
+
+	// The pages start with the list of all duplicates, which has the reason of a report.
+	player.runSteps(t, `> POST //data-quality/v1/Patient/9995000024/duplicates
+> Authorization: as user:clinician
+> Content-Type: application/json
+| {"nhsNumber":"9995000032","reason":"Identified by her son"}
+< 204`)
+	v.open(start).sees(200, "999 500 0024 and 999 500 0032", "Reported by A83008", "Identified by", "!Secret")
+	v.open(start, "task", "compare", "number", "9995000032", "other", "9995000024").sees(200, "Identified by")
+	clinician.open(start).sees(200, "!999 500 0024", "!not available")
 
 	// Marguerite and Margaret Okafor are two people.
 	v.open(start, "task", "compare", "number", "9995000008", "other", "9995000016")

@@ -49,8 +49,7 @@ type officeCase struct {
 	Practice string `json:"p,omitempty"`
 	From     string `json:"f,omitempty"`
 	Reason   string `json:"r,omitempty"`
-	// Operation is the name of a started operation, At is its time, and ID identifies its status.
-	At        string `json:"t,omitempty"`
+	// Operation is the name of a started operation, and ID identifies its status.
 	Operation string `json:"k,omitempty"`
 	ID        string `json:"i,omitempty"`
 }
@@ -90,9 +89,13 @@ type officeStartPage struct {
 	Offer, SignedIn bool
 	// Task names the form that was sent, and the other fields repeat what was typed in it.
 	Task, Problem, Practice, Number, Other, Reason string
+	// If set, Duplicates is the first page of all possible duplicates. Otherwise Unlisted may say why there is none.
+	Duplicates *duplicatesPage
+	Unlisted   string
 }
 
-// officeStart shows the forms with which each task begins, and redirects a valid one to its page.
+// officeStart shows the list of all possible duplicates and the forms with which the other tasks begin. It redirects a
+// valid form to its page.
 func (v *view) officeStart(w http.ResponseWriter, r *http.Request) {
 	s, signedIn := sessionOf(r)
 	if !signedIn && v.Access != Sandbox {
@@ -103,6 +106,17 @@ func (v *view) officeStart(w http.ResponseWriter, r *http.Request) {
 	typed := func(name string) string { return strings.TrimSpace(r.PostFormValue(name)) }
 	body := officeStartPage{Offer: v.Access == Sandbox, SignedIn: signedIn, Task: typed("task"),
 		Practice: typed("practice"), Number: typed("number"), Other: typed("other"), Reason: typed("reason")}
+	if !o.posted() && signedIn {
+		switch list, first := o.readDuplicates(); {
+		case first.OK():
+			body.Duplicates = &list
+		case first.Status == http.StatusUnauthorized:
+			o.endSession(w, r, endedURL)
+			return
+		case first.Status != http.StatusForbidden: // other users may still list their own practice
+			body.Unlisted = errorText(first)
+		}
+	}
 	if !o.posted() || !signedIn {
 		o.render(http.StatusOK, "office", "Back office", body)
 		return

@@ -87,6 +87,8 @@ type pairPage struct {
 	Form       decisionForm
 	// TwoPeople is set if the back office has recorded that these are different people.
 	TwoPeople bool
+	// Reports says why organisations take the two for one person.
+	Reports []duplicateReport
 	// Merges holds the preview of the merge that keeps each column.
 	Merges [2]string
 	// Undo is set if the two numbers are merged. It leads to the unmerge of one that does not survive.
@@ -110,6 +112,7 @@ func (o officeRequest) pair() {
 		o.link(mergePath, officeCase{Number: second, Other: first, Practice: o.Practice}),
 		o.link(mergePath, officeCase{Number: first, Other: second, Practice: o.Practice}),
 	}}
+	body.Reports = reportsOf(o.api().Do(findIssues(first)), second)
 	if c.OnePatient() {
 		merged := o.Number
 		if merged == first {
