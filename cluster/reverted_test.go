@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -159,6 +160,28 @@ func TestALateWitnessEndsNoMajority(t *testing.T) {
 		if len(n3.Failed()) > 0 {
 			t.Error(<-n3.Failed())
 		}
+	})
+}
+
+// A reverted node must not begin to work with a near peer while a distant witness's response is on its way.
+func TestARevertedNodeWaitsForADistantWitness(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
+		n1, n2, n3 := loseTenWrites(t, false)
+		n1 = comeBack(t, n1, n2)
+		n2 = comeBack(t, n2, n1)
+		AwaitReady(t, n2)
+		config := NetworkConfig(t, filepath.Dir(n3.Config().Dir), "n3", OneShard)
+		dial := config.Network.Dial
+		config.Network.Dial = func(ctx context.Context, address string) (net.Conn, error) {
+			if address == n1.Config().Network.PeerAddress {
+				Pause(t, 300*time.Millisecond)
+			}
+			return dial(ctx, address)
+		}
+		n3, err := cluster.Start(t.Context(), config)
+		NoError(t, err)
+		defer n3.Close()
+		awaitError(t, n3.Failed(), cluster.ErrReverted)
 	})
 }
 

@@ -33,7 +33,7 @@ func (e cloneError) Error() string {
 func (cloneError) Is(target error) bool { return target == ErrRemoved || target == ErrDuplicateNode }
 
 const (
-	// witnessTimeout is how long a starting node waits for a peer that neither accepts nor refuses a connection.
+	// witnessTimeout is how long a starting node waits if its peers neither accept nor refuse a connection.
 	witnessTimeout = time.Second
 	// quietRounds is the number of successive rounds of questions, a second apart, in which no peer may have a sign of
 	// the original before a directory is replaced. It allows for a healed link to connect.
@@ -44,7 +44,7 @@ const (
 )
 
 // checkDirectory asks the peers that the directory remembers whether they have seen it later. It must precede the opening
-// of any replica. If none has, it returns nil. Otherwise it waits for one of these ends:
+// of any replica. It returns nil unless the first response says so; see [inquiry]. Otherwise it waits for one of these ends:
 //
 //   - A peer's stamp of this server still advances, so the directory is a clone. It bars itself for good. If it rejoined
 //     empty instead, it would supersede its original at that one's next restart.
@@ -53,7 +53,7 @@ const (
 func (s *startup) checkDirectory(ctx context.Context) error {
 	w := s.witness
 	if s.config.Network != nil {
-		w.askPeers(ctx)
+		w.inquire(ctx)
 	}
 	w.mu.Lock()
 	witness, cloned := w.state.OlderThan, w.state.Cloned
@@ -86,19 +86,20 @@ func (s *startup) checkDirectory(ctx context.Context) error {
 	return errors.Join(cloneError{sawOriginal}, w.save())
 }
 
-// askPeers shakes hands with the peers that the directory remembers. checkNote receives their responses.
-func (w *witness) askPeers(ctx context.Context) {
-	addresses := map[string]string{}
+// askPeers shakes hands with the peers that the directory remembers, and calls done after each attempt. checkNote
+// receives their responses.
+func (w *witness) askPeers(ctx context.Context, done func(server string)) {
 	w.mu.Lock()
-	for server, p := range w.state.Ledger.Peers {
-		addresses[server] = p.Address
-	}
+	addresses := w.addresses()
 	w.mu.Unlock()
-	ctx, cancel := context.WithTimeout(ctx, witnessTimeout)
+	ctx, cancel := context.WithTimeout(ctx, witnessTimeout+laggardTimeout)
 	defer cancel()
 	var asking sync.WaitGroup
 	for server, address := range addresses {
-		asking.Go(func() { _ = w.peers.Transport.Connect(ctx, raft.ServerID(server), address) })
+		asking.Go(func() {
+			_ = w.peers.Transport.Connect(ctx, raft.ServerID(server), address) // a peer that is down is no witness
+			done(server)
+		})
 	}
 	asking.Wait()
 }
@@ -109,7 +110,7 @@ func (w *witness) watchOriginal(ctx context.Context) (witness string, err error)
 	held, changes := map[string]stamps.Stamp{}, map[string]int{}
 	for quiet := 0; quiet < quietRounds; {
 		began := w.host.Clock.Base.Now()
-		w.askPeers(ctx)
+		w.askPeers(ctx, func(string) {})
 		if !pacing.SleepOn(ctx, w.host.Clock.Base, stampEvery) {
 			return "", ctx.Err()
 		}

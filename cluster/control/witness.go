@@ -42,6 +42,8 @@ type witness struct {
 	peers *Connections
 	fatal *fatalError
 
+	// inquiry is set by load.
+	inquiry *inquiry
 	// saving orders the writes of the state. It is held during a sync, so no handshake or request takes it.
 	saving condlock.Mutex
 	// isCopy is derived from state.
@@ -123,7 +125,17 @@ func (w *witness) load(home string, belongs bool) error {
 		w.unsaved = true
 	}
 	w.isCopy.Store(w.state.Home != home)
+	w.inquiry = newInquiry(w.addresses())
 	return nil
+}
+
+// addresses returns the addresses of the peers that the directory remembers, by server ID. The caller must hold mu.
+func (w *witness) addresses() map[string]string {
+	addresses := map[string]string{}
+	for server, p := range w.state.Ledger.Peers {
+		addresses[server] = p.Address
+	}
+	return addresses
 }
 
 // save stores the state, if it has changed.
@@ -207,12 +219,24 @@ func (w *witness) checkNote(peer transport.Peer, note []byte) error {
 		return err
 	}
 	if err := w.judge(peer, t); err != nil {
+		w.inquiry.respond()
 		return err
+	}
+	w.inquiry.await(string(peer.ServerID()))
+	if w.isOlder() { // another peer may have said so meanwhile
+		return errSelfIsOlder
 	}
 	if t.Original {
 		w.becomeOriginal()
 	}
 	return nil
+}
+
+// isOlder reports whether the node has given up its identity.
+func (w *witness) isOlder() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.state.OlderThan != ""
 }
 
 // judge returns the reason for rejecting a peer, if there is one, and applies rules 3 and 4.

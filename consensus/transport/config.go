@@ -24,6 +24,7 @@ type Config struct {
 	LowestVersion func() (lowest byte, advice string)
 	// If set, HandshakeNote returns up to 3 KiB for a peer's CheckHandshakeNote, whose error rejects the connection. Both
 	// ends check every handshake, and a rejection has a note too. A peer without HandshakeNote sends an empty one.
+	// CheckHandshakeNote may delay a handshake briefly.
 	HandshakeNote      func(to Peer) []byte
 	CheckHandshakeNote func(from Peer, note []byte) error
 
