@@ -14,6 +14,8 @@ const groups = {
 
 // chosen maps a value of the examples to the one that the server chose in its place, by service.
 const chosen = new Map();
+// provided has, by service, the values of the examples that its own responses replace.
+const provided = new Map();
 // versions maps the path of a resource to the last ETag that a response gave for it.
 const versions = new Map();
 // refills has a function for each form that brings it up to date with these two.
@@ -62,6 +64,13 @@ const pathOf = (path, fields) => fields.filter(({ parameter }) => parameter.in =
 function substitute(given, text) {
   const samples = [...given.keys()].sort((a, b) => b.length - a.length).map(sample => sample.replace(/[^\w\s-]/g, '\\$&'));
   return samples.length ? text.replace(new RegExp(samples.join('|'), 'g'), sample => given.get(sample)) : text;
+}
+
+// valuesFor returns the values that the server chose for a service's examples. A placeholder that none of them provides
+// comes from another service, as the baby of a birth does.
+function valuesFor(tag) {
+  const isBorrowed = ([sample]) => sample.startsWith('THE-') && !provided.get(tag).has(sample);
+  return new Map([...[...chosen.values()].flatMap(values => [...values].filter(isBorrowed)), ...chosen.get(tag)]);
 }
 
 // send makes the request of a form, shows the answer and the same request for curl, and returns the status.
@@ -137,12 +146,12 @@ function form(api, path, method, operation) {
   const refill = () => {
     if (unsettled) return;
     if (!edited) {
-      const name = steps[choice.selectedIndex]?.example;
+      const name = steps[choice.selectedIndex]?.example, values = valuesFor(operation.tags[0]);
       for (const one of fields.filter(({ input }) => input !== requestID)) {
-        one.input.value = one.example = substitute(given, [one.parameter.examples?.[name]?.value ?? ''].flat().join('; '));
+        one.input.value = one.example = substitute(values, [one.parameter.examples?.[name]?.value ?? ''].flat().join('; '));
       }
       const value = api.components.examples[name]?.value ?? {};
-      const text = typeof value === 'string' ? value : JSON.stringify(value, (_, v) => typeof v === 'string' ? substitute(given, v) : v, 2);
+      const text = typeof value === 'string' ? value : JSON.stringify(value, (_, v) => typeof v === 'string' ? substitute(values, v) : v, 2);
       if (body) body.value = type === formType && typeof value !== 'string' ? String(new URLSearchParams(JSON.parse(text))) : text;
     }
     if (ifMatch && !ownVersion) ifMatch.value = versions.get(pathOf(path, fields)) ?? ifMatch.value;
@@ -198,6 +207,7 @@ function operationRows(api, tag) {
   const own = Object.entries(api.paths)
     .flatMap(([path, methods]) => Object.entries(methods).map(([method, operation]) => ({ path, method, operation })))
     .filter(o => o.operation.tags[0] === tag.name).sort((a, b) => order(a) - order(b));
+  provided.set(tag.name, new Set(own.flatMap(o => o.operation['x-sandbox'] || []).flatMap(step => Object.keys(step.gives || {}))));
   const rows = [], offered = new Set(), examplesOf = operation => (operation['x-sandbox'] || []).map(step => step.example);
   for (const { path, method, operation } of own) {
     // The further paths of an operation have its id and a number. They are named in its entry, and have one of their
