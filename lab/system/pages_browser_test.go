@@ -39,6 +39,12 @@ func TestRecordsInABrowser(t *testing.T) {
 	runBrowserScript(t, "records.js", "CHROMIUM="+chromium, "CLIENTS="+node.base(), "ADMIN=http://"+node.admin)
 }
 
+func TestFactsInABrowser(t *testing.T) {
+	chromium := requireBrowser(t)
+	node := startProcess(t, builtBinary(t), "dev", "--patients", "0")
+	runBrowserScript(t, "facts.js", "CHROMIUM="+chromium, "CLIENTS="+node.base(), "ADMIN=http://"+node.admin)
+}
+
 func TestConsoleInABrowser(t *testing.T) {
 	chromium := requireBrowser(t)
 	node := startSandbox(t, builtBinary(t), 3, "--patients", "0", "--slow-request", "1us")

@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -34,6 +35,9 @@ func serveDocument(w http.ResponseWriter, r *http.Request) {
 	case "fhir":
 		w.Header().Set("Content-Type", "application/fhir+json")
 		fmt.Fprint(w, `{"resourceType":"CarePlan"}`)
+	case "tiff", "rtf":
+		w.Header().Set("Content-Type", map[string]string{"tiff": "image/tiff", "rtf": "text/rtf"}[name])
+		fmt.Fprint(w, name)
 	case "moved":
 		http.Redirect(w, r, "plain", http.StatusFound)
 	default:
@@ -41,10 +45,22 @@ func serveDocument(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// TestStrictAccessInABrowser uses the record view on serve, with a user who has two roles and a provider that has TLS.
+// recordViewScopes returns the scopes that the guide lists for a healthcare worker.
+func recordViewScopes(t *testing.T) (scopes []string) {
+	guide := string(resultOf(os.ReadFile("../../docs/guides/web-pages.md")).must(t))
+	_, table, _ := strings.Cut(guide, "| scope | for |")
+	table, _, _ = strings.Cut(table, "\n\n")
+	for _, match := range regexp.MustCompile("`(.*?)`").FindAllStringSubmatch(table, -1) {
+		scopes = append(scopes, scopePrefixes[access.HealthcareWorker]+match[1])
+	}
+	return scopes
+}
+
+// TestStrictAccessInABrowser uses the record view and the back office on serve, with a user who has two roles and a
+// provider that requires mutual TLS.
 func TestStrictAccessInABrowser(t *testing.T) {
 	chromium := requireBrowser(t)
-	const number = "9996000001"
+	const number, duplicate = "9996000001", "9996000028"
 	file := func(content []byte) string {
 		name := filepath.Join(t.TempDir(), "file")
 		if err := os.WriteFile(name, content, 0o600); err != nil {
@@ -52,10 +68,17 @@ func TestStrictAccessInABrowser(t *testing.T) {
 		}
 		return name
 	}
-	provider := httptest.NewTLSServer(http.HandlerFunc(serveDocument))
+	certs := filepath.Join(t.TempDir(), "certs")
+	if status := newTestProgram().Run(t.Context(), []string{"certs", "dev", "--out", certs, "--nodes", "n1"}); status != 0 {
+		t.Fatalf("certs dev: status %d", status)
+	}
+	provider := httptest.NewUnstartedServer(http.HandlerFunc(serveDocument))
+	provider.TLS = &tls.Config{ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: pool(t, filepath.Join(certs, "clients-ca.pem"))}
+	provider.StartTLS()
 	t.Cleanup(provider.Close)
 	providersCA := file(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: provider.Certificate().Raw}))
-	node := startServe(t, builtBinary(t), t.TempDir(), "--access", "strict", "--proxy-ca", providersCA)
+	node := startServe(t, builtBinary(t), t.TempDir(), "--access", "strict", "--proxy-ca", providersCA,
+		"--proxy-cert", filepath.Join(certs, "gateway.pem"), "--proxy-key", filepath.Join(certs, "gateway.key"))
 	r := newRegistrar(t, node.admin)
 	tokenOf := func(credentials client.Credentials) string {
 		c := connectClient(t, client.Config{Endpoints: []string{node.base()}, Credentials: credentials})
@@ -64,11 +87,17 @@ func TestStrictAccessInABrowser(t *testing.T) {
 
 	hospital := access.Caller{Mode: access.Application, Application: "hospital", Organisation: "RR8"}
 	hospitalToken := tokenOf(r.register(hospital, "vertebra:load", scopePrefixes[hospital.Mode]+"record-locator"))
-	r.run("load", "--grpc", node.grpc, "--token", hospitalToken, file([]byte(`{"resourceType":"Patient","id":"`+number+
-		`","name":[{"use":"usual","family":"Rushworth","given":["Ada"]}],"gender":"female","birthDate":"1950-05-06"}`)))
+	for _, id := range []string{number, duplicate} {
+		r.run("load", "--grpc", node.grpc, "--token", hospitalToken, file([]byte(`{"resourceType":"Patient","id":"`+id+
+			`","name":[{"use":"usual","family":"Rushworth","given":["Ada"]}],"gender":"female","birthDate":"1950-05-06"}`)))
+	}
+
+	office, _ := access.PersonaCaller("user:backoffice")
+	office.Application = "office"
+	officeToken := tokenOf(r.register(office, scopesToRegister(office, []string{"personal-demographics-service", "data-quality"})...))
 
 	clinician, _ := access.PersonaCaller("user:clinician")
-	credentials := r.register(clinician, scopesToRegister(clinician, documentedAPIs(t))...)
+	credentials := r.register(clinician, recordViewScopes(t)...)
 	claims := claimsOf(clinician, clinician.Application, time.Now())
 	claims["nhsid_nrbac_roles"] = append(claims["nhsid_nrbac_roles"].([]any),
 		map[string]any{"person_roleid": "555000000002", "org_code": "Y12345", "role_code": "S8001:G8002:R8009"})
@@ -82,7 +111,8 @@ func TestStrictAccessInABrowser(t *testing.T) {
 		clinician.Application, directory.DocumentInteraction, provider.URL)))
 
 	runBrowserScript(t, "strict.js", "CHROMIUM="+chromium, "CLIENTS="+node.base(), "NUMBER="+number, "PROVIDER="+provider.URL,
-		"CLINICIAN_TOKEN="+tokenOf(credentials), "HOSPITAL_TOKEN="+hospitalToken, "ROLE="+clinician.RoleIDs[0])
+		"CLINICIAN_TOKEN="+tokenOf(credentials), "HOSPITAL_TOKEN="+hospitalToken, "ROLE="+clinician.RoleIDs[0],
+		"OFFICE_TOKEN="+officeToken, "DUPLICATE="+duplicate)
 }
 
 // TestOperatorInABrowser uses the console on serve with an operator's certificate, during a copy of some seconds.

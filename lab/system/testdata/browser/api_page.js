@@ -92,4 +92,11 @@ test("If-Match is the version of the patient in the form", async () => {
     const { status, text } = await send(patch);
     assert.equal(status, 200, text);
   }
+
+  await page.reload();
+  await page.locator("#sandbox").waitFor();
+  const again = await named("PatchPatient");
+  await again.getByLabel(/^Body/).fill(JSON.stringify({ patches: [{ op: "replace", path: "/gender", value: "unknown" }] }));
+  const { status, text } = await send(again);
+  assert.equal(status, 200, "after a reload: " + text);
 });

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { test } from "node:test";
-import { ADMIN, CLIENTS, as, call, confirm, example, follow, get, inspect, newPatient, open, patients, sees, shows, textOf, until } from "./browser.js";
+import { ADMIN, CLIENTS, as, call, confirm, example, follow, get, inspect, newPatient, open, patients, press, sees, shows, textOf, until } from "./browser.js";
 
 const status = () => get(ADMIN + "/cluster/v1/status");
 const settled = () => until("the cluster has settled", async () => { const s = await status(); return s.settled && s.healthy && s; });
@@ -46,6 +46,8 @@ test("the validation page adds up the invalid writes of all nodes", async () => 
   await send(CLIENTS);
   assert.equal(await rejected(), "2");
   await sees(page, "validation-all", "At all nodes", "implants");
+  await page.goto(ADMIN + "/console/");
+  await sees(page, "validation-caption", "a national rule that is not enforced");
 });
 
 test("dead letters name their event types, and a double click resends those of one recipient once", async () => {
@@ -74,7 +76,16 @@ test("dead letters name their event types, and a double click resends those of o
   await sees(page, "letters-signals", "2 dead letters", type);
   await slowly(page);
   await page.getByRole("button", { name: "Resend these 2" }).dblclick({ delay: 100 });
-  await sees(page, "letters-resent", "2 deliveries are on their way again");
+  await sees(page, "letters-resent", "2 letters failed again", "No such mailbox.");
+  assert.doesNotMatch(await textOf(page), /on their way|cluster:/);
+
+  // A colleague discards the first, and the other fails again an hour later.
+  const firstTried = (await page.getByText("First tried").last().textContent()).trim();
+  await page.goto(ADMIN + "/console/dead-letters");
+  await call(CLIENTS + "/sandbox/v1/clock", { advance: "PT1H" });
+  await call(ADMIN + "/admin/v1/events/discard", { id: await page.locator("input[name=id]").first().inputValue() });
+  await press(page, "Resend these 2");
+  await sees(page, "letters-again", "1 letter had already been resent or discarded", "1 letter failed again", firstTried);
 });
 
 test("a double click splits once, and the page names the change and its end", async () => {
@@ -136,6 +147,38 @@ test("an open command follows the cluster, and the focus stays with its node", a
   assert.doesNotMatch(await textOf(page, ".output"), /n3.* lost/);
   assert.equal(await page.locator(":focus").textContent(), "n1");
   await sees(page, "command-healed", /: healthy/);
+});
+
+test("the dry run of a move that will be held says so, and the move can be cancelled", async () => {
+  await settled();
+  await fault("n3", "stop");
+  await until("n3 is lost, and every shard has a leader", async () => {
+    const { nodes, shards } = await status();
+    return nodes.some(({ state }) => state === "lost") && shards.every(({ leader }) => leader && leader !== "n3");
+  });
+  const page = await dryRun({ verb: "move", shard: 1, from: "n2" });
+  await sees(page, "held-dry-run", "It would not finish now", "wait for n3");
+  assert.doesNotMatch(await textOf(page), /keeps serving/);
+  await confirm(page, "1");
+  await sees(page, "held", /is held/i, "vertebra cluster cancel 1");
+  await follow(page, "Show what cancelling it would do");
+  await sees(page, "held-cancel", /given up: n2 removes its replica/);
+  await page.getByLabel("To confirm, type").fill("1");
+  await press(page, "Cancel the move");
+  await sees(page, "held-cancelled", "Cancel the move of shard 1", "It is complete");
+  assert.deepEqual((await status()).moves, []);
+  await fault("n3", "start");
+});
+
+test("a console whose node stops offers the others", async () => {
+  await settled();
+  const page = await open(ADMIN + "/console/");
+  await shows(page, "n2", "footer");
+  await page.route("**/console/", (route) => route.abort("connectionrefused"));
+  await sees(page, "others", "Status unknown");
+  await inspect(page, "others");
+  const url = await page.locator("#stale").getByRole("link", { name: "n2" }).getAttribute("href");
+  assert.match(await (await fetch(url)).text(), /As n2 sees it/);
 });
 
 test("without a majority, the last node says that its shards have stopped, and a dry run fails", async () => {

@@ -139,6 +139,8 @@ test("a clinician opens a result, whose abnormal value stands out without colour
   };
   await press(page, "open a full record");
   await shows(page, "Electrolytes", "#results");
+  // Each update of the open result would be another read.
+  await page.route("**/records/result/*", (route) => (route.request().headers()["vertebra-refresh"] ? route.fulfill({ status: 204 }) : route.continue()));
   await follow(page, "Open the result");
   await shows(page, "1 flagged value");
   await inspect(page, "result");

@@ -4,52 +4,10 @@ import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { test } from "node:test";
 import {
-  ADMIN, CLIENTS, as, call, change, decide, example, find, follow, get, inspect, newPatient, open, openTab, patients, press, sees,
-  shows, startInOffice, summaryOf, textOf, tokenOf, until,
+  ADMIN, CLIENTS, as, call, change, decide, find, follow, get, inspect, newPatient, open, openTab, patients, press, sees, shows,
+  startInOffice, textOf, tokenOf, until,
 } from "./browser.js";
-
-const table = (...rows) =>
-  `<table>${rows.map((cells, i) => `<tr>${cells.map((cell) => (i ? `<td>${cell}</td>` : `<th>${cell}</th>`)).join("")}</tr>`).join("")}</table>`;
-const upload = async (number, sections) =>
-  call(CLIENTS + "/summary-care-record/FHIR/R4/Bundle", summaryOf(number, sections), await as("user:clinician"));
-const extension = (name, content) => ({ url: "https://fhir.hl7.org.uk/StructureDefinition/Extension-UKCore-" + name, ...content });
-const coded = (system, code, display) => ({ coding: [{ system: "https://fhir.hl7.org.uk/CodeSystem/UKCore-" + system, code, display }] });
-const interpreter = extension("NHSCommunication", { extension: [
-  { url: "language", valueCodeableConcept: coded("HumanLanguage", "fr", "French") }, { url: "interpreterRequired", valueBoolean: true },
-] });
-const braille = extension("ContactPreference", { extension: [
-  { url: "PreferredWrittenCommunicationFormat", valueCodeableConcept: coded("PreferredWrittenCommunicationFormat", "12", "Braille") },
-] });
-
-async function identity(operation, references, ...more) {
-  const named = Object.entries(references).map(([name, number]) => ({ name, valueReference: { reference: "Patient/" + number } }));
-  const parameter = [...named, ...more, { name: "reason", valueString: "case 7" }];
-  await call(`${CLIENTS}/identity/FHIR/R4/Patient/$${operation}`, { resourceType: "Parameters", parameter }, await as("user:backoffice"));
-}
-const merge = (source, target) => identity("merge", { "source-patient": source, "target-patient": target });
-const survivorOf = async (number) => (await get(`${CLIENTS}${patients}/${number}`)).id;
-
-// sendResult sends a laboratory's document, with a report for each set of elements.
-async function sendResult(number, identifier, ...reports) {
-  const document = example("result", number), { resource } = document.entry.find(({ fullUrl }) => fullUrl === "report");
-  document.identifier.value = identifier;
-  document.entry = document.entry.filter(({ fullUrl }) => fullUrl !== "report")
-    .concat(reports.map((elements, i) => ({ fullUrl: "report" + i, resource: { ...resource, ...elements } })));
-  await call(CLIENTS + "/pathology-laboratory-reporting/FHIR/R4/Bundle", document, await as("app:lab"));
-}
-
-async function openRecord(number) {
-  const page = await open(CLIENTS);
-  await find(page, number);
-  return page;
-}
-
-async function openOffice() {
-  const page = await open(CLIENTS + "/records/office/");
-  await press(page, "Open a pair of duplicates");
-  await page.waitForURL(/duplicates/);
-  return page;
-}
+import { braille, extension, identity, interpreter, merge, openOffice, openRecord, sendResult, survivorOf, table, upload } from "./sandbox.js";
 
 async function accessesTo(number, user) {
   const page = await open(ADMIN + "/console/audit");
