@@ -16,7 +16,8 @@ func protectionsType() service.RecordType {
 	const reason = "restrictions, opt-outs and revocations on their way to the backups"
 	return service.InternalTables(reason, record.Protections).Kept(service.Retention{
 		Period: "until every backup destination has them", Why: "a restore must apply them again",
-		Erasure: service.ErasureDeletes,
+		Erasure: service.ErasureLeaves,
+		Remains: "a recent one, with the NHS number, until the background pass",
 		Traces:  []service.Trace{{Table: record.Protections, Erase: eraseProtection}},
 	})
 }
