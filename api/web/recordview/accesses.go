@@ -124,7 +124,7 @@ func callerOf(event gjson.Result, names organisationNames, number string) string
 	person, organisation, application := agent("nhs-number"), agent("ods-organization-code"), agent("application")
 	switch signedIn := person.Get("who.identifier.value").Str; {
 	case event.Get(`agent.0.role.#(text=="operator")`).Exists():
-		return "The operators of this service"
+		return "The staff who run this service"
 	case person.Exists() && !person.Get(`role.#(text=="proxy")`).Exists():
 		return "You"
 	case signedIn == number:

@@ -189,7 +189,10 @@ test("without a majority, the last node says that its shards have stopped, and a
   await sees(page, "node-stopped", /of its shards have stopped/);
   assert.doesNotMatch(await textOf(page), /would stop|is serving/);
   await inspect(page, "node-stopped");
-  await sees(await dryRun({ verb: "split", shard: 1 }), "split-outage", "This would be rejected");
+  // A dry run contacts no other node, so it learns of the outage a few seconds after the status does.
+  const split = await dryRun({ verb: "split", shard: 1 });
+  await until("the dry run fails", async () => (await split.reload()) && /would be rejected/.test(await textOf(split)));
+  await sees(split, "split-outage", "This would be rejected");
   const letters = await open(ADMIN + "/console/dead-letters");
   await sees(letters, "letters-outage", "Could not be read just now");
   assert.doesNotMatch(await textOf(letters), /X-Request-ID/);

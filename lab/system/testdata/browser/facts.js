@@ -205,8 +205,8 @@ test("a sandbox names its own panels in the access history, and explains an exam
   const page = await openExample("Margaret Okafor");
   await signInAsPatient(page);
   await until("the accesses are stored", async () => (await page.reload()) && /upkeep of this service/i.test(await textOf(page)));
-  assert.match(await page.locator("#looked tr", { hasText: "upkeep" }).first().innerText(), /The operators of this service/);
-  await sees(page, "own-operators", "The operators of this service");
+  assert.match(await page.locator("#looked tr", { hasText: "upkeep" }).first().innerText(), /The staff who run this service/);
+  await sees(page, "own-operators", "The staff who run this service");
 
   await identity("new-identity", { patient: "9995000008" }, { name: "cause", valueCode: "adoption" },
     { name: "patient-details", resource: { resourceType: "Patient", name: named("Thorne", "Ada") } });
