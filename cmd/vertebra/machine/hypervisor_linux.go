@@ -14,14 +14,33 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// IsVirtual reports whether the machine may have a hypervisor.
+// IsVirtual reports whether the machine may have a hypervisor. It asks the firmware too, because a hypervisor can hide
+// from the processor's flags.
 func IsVirtual() bool {
 	info, err := os.Open("/proc/cpuinfo")
 	if err != nil {
 		return true
 	}
 	defer info.Close()
-	return mayHaveHypervisor(info)
+	read := func(path string) string {
+		text, _ := os.ReadFile(path) // many machines have no such file
+		return strings.TrimSpace(string(text))
+	}
+	vendor, product := read("/sys/class/dmi/id/sys_vendor"), read("/sys/class/dmi/id/product_name")
+	return mayHaveHypervisor(info) || isVirtualProduct(vendor, product) || read("/sys/hypervisor/type") != ""
+}
+
+// isVirtualProduct reports whether the firmware's vendor and product name a virtual machine.
+func isVirtualProduct(vendor, product string) bool {
+	names := strings.ToLower(vendor + " " + product)
+	if strings.HasPrefix(names, "amazon ec2") { // it sells physical servers under the same name
+		return !strings.Contains(names, "metal")
+	}
+	hypervisors := []string{
+		"qemu", "kvm", "bochs", "vmware", "virtual", "xen", "hvm domu", "parallels", "bhyve", "openstack", "ovirt",
+		"nutanix ahv", "cloud hypervisor", "google compute engine",
+	}
+	return slices.ContainsFunc(hypervisors, func(name string) bool { return strings.Contains(names, name) })
 }
 
 // mayHaveHypervisor reads /proc/cpuinfo. Only x86 has a line of flags, which names a hypervisor if there is one.

@@ -23,6 +23,24 @@ func TestAHypervisorIsAssumedWhenInDoubt(t *testing.T) {
 	}
 }
 
+func TestTheFirmwareRevealsAHiddenHypervisor(t *testing.T) {
+	for names, want := range map[[2]string]bool{
+		{"QEMU", "Standard PC (Q35 + ICH9, 2009)"}:    true,
+		{"VMware, Inc.", "VMware20,1"}:                true,
+		{"innotek GmbH", "VirtualBox"}:                true,
+		{"Microsoft Corporation", "Virtual Machine"}:  true,
+		{"Amazon EC2", "m7i.large"}:                   true,
+		{"Amazon EC2", "m7i.metal-24xl"}:              false,
+		{"Microsoft Corporation", "Surface Laptop 5"}: false,
+		{"Dell Inc.", "PowerEdge R760"}:               false,
+		{"", ""}:                                      false,
+	} {
+		if isVirtualProduct(names[0], names[1]) != want {
+			t.Errorf("%q: want %v", names, want)
+		}
+	}
+}
+
 func TestOnlyADriverThatAsksTheHostIsItsClock(t *testing.T) {
 	for name, want := range map[string]bool{"KVM virtual PTP": true, "ptp_vmw": true, "hyperv": false, "mlx5_ptp": false} {
 		// A link to /dev/null stands for the device. A plain file with such a name is none.
