@@ -46,7 +46,7 @@ func openEdge(t testing.TB, open func(api.Config) (*api.Edge, error), config api
 		config.Access = access.Sandbox{Tokens: personas{}}
 	}
 	if config.Random == nil {
-		config.Random = rand.Reader
+		config.Random = yearlessRandom{}
 	}
 	if config.Numbers == nil {
 		config.Numbers = api.Numbers(rand.Reader, true)
@@ -59,6 +59,20 @@ func openEdge(t testing.TB, open func(api.Config) (*api.Edge, error), config api
 		t.Fatal(err)
 	}
 	return e
+}
+
+// yearlessRandom is a source of IDs in which no group reads as a year of this century. A search of a record for a date would
+// otherwise match a UUID now and then.
+type yearlessRandom struct{}
+
+func (yearlessRandom) Read(p []byte) (int, error) {
+	n, err := rand.Read(p)
+	for i := range p {
+		if p[i] == 0x20 {
+			p[i]++
+		}
+	}
+	return n, err
 }
 
 // handlerOf returns the handler of an edge's services.
