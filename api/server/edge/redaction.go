@@ -34,7 +34,7 @@ func (c *call) redactResponse(ctx context.Context, a fhir.Response) (fhir.Respon
 	if !rule.Allows(visibility.Read, hidden.Security()) || hidden.OfFormerIdentity() {
 		return fhir.Response{}, fhir.SpineCodes.NotFound("There is no such resource")
 	}
-	hidden, err := directory.NameCarers(ctx, (&store{edge: c.edge}).Within(directory.MaxAge), hidden)
+	hidden, err := directory.NameCarers(ctx, (&store{edge: c.edge}).Within(directory.NamesAge), hidden)
 	if err != nil {
 		return fhir.Response{}, err
 	}

@@ -121,7 +121,7 @@ func (x *exporter) evaluate(ctx context.Context, r record.Reader, n fhir.Number)
 		if err != nil {
 			return p, err
 		}
-		p.concealed, err = directory.NameCarers(ctx, x.server.env.Store.Within(directory.MaxAge), holder.Restrictions)
+		p.concealed, err = directory.NameCarers(ctx, x.server.env.Store.Within(directory.NamesAge), holder.Restrictions)
 		if err != nil {
 			return p, err
 		}

@@ -131,7 +131,7 @@ func (s *server) ReadImplant(ctx context.Context, r *vertebrav1.ReadResourceRequ
 		if !found || !implantRule.Allows(visibility.Read, p.Security) {
 			return none, rest.NotFound(resourceType)
 		}
-		p.Restrictions, err = directory.NameCarers(ctx, s.env.Store.Within(directory.MaxAge), p.Restrictions)
+		p.Restrictions, err = directory.NameCarers(ctx, s.env.Store.Within(directory.NamesAge), p.Restrictions)
 		if err != nil {
 			return none, err
 		}
@@ -157,7 +157,7 @@ func (s *server) SearchImplants(ctx context.Context, r *vertebrav1.SearchImplant
 		if !implantRule.Allows(visibility.Read, p.Security) {
 			clear(all)
 		}
-		p.Restrictions, err = directory.NameCarers(ctx, s.env.Store.Within(directory.MaxAge), p.Restrictions)
+		p.Restrictions, err = directory.NameCarers(ctx, s.env.Store.Within(directory.NamesAge), p.Restrictions)
 		if err != nil {
 			return none, err
 		}

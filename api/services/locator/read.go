@@ -103,7 +103,7 @@ func (s *server) readKind(ctx context.Context, c service.Call, k *kindReader, r 
 		concealed = concealed.ForParty()
 	}
 	if concealed != nil {
-		concealed, err = directory.NameCarers(ctx, s.env.Store.Within(directory.MaxAge), concealed)
+		concealed, err = directory.NameCarers(ctx, s.env.Store.Within(directory.NamesAge), concealed)
 	}
 	if err != nil {
 		return fhir.Response{}, err

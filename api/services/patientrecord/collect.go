@@ -115,7 +115,7 @@ func (k *collector) collect(ctx context.Context) (err error) {
 	}
 	k.hidden = k.hidden.ReadBy(k.query.Call.Caller())
 	if k.hidden != nil {
-		k.hidden, err = directory.NameCarers(ctx, k.server.env.Store.Within(directory.MaxAge), k.hidden)
+		k.hidden, err = directory.NameCarers(ctx, k.server.env.Store.Within(directory.NamesAge), k.hidden)
 	}
 	if err != nil {
 		return err

@@ -204,7 +204,7 @@ func (s *server) search(ctx context.Context, c service.Call, r record.Reader, n 
 	}
 	concealed, read := holder.Restrictions.For(c.Caller()), 0
 	if concealed != nil {
-		concealed, err = directory.NameCarers(ctx, s.env.Store.Within(directory.MaxAge), concealed)
+		concealed, err = directory.NameCarers(ctx, s.env.Store.Within(directory.NamesAge), concealed)
 	}
 	if err != nil {
 		return found, "", err

@@ -92,7 +92,7 @@ func (s *server) ReadResult(ctx context.Context, r *vertebrav1.ReadResourceReque
 			case !visible:
 				return none, rest.Forbidden("An application may read only the results that its organisation requested")
 			}
-			p.Restrictions, err = directory.NameCarers(ctx, s.env.Store.Within(directory.MaxAge), p.Restrictions)
+			p.Restrictions, err = directory.NameCarers(ctx, s.env.Store.Within(directory.NamesAge), p.Restrictions)
 			if err != nil {
 				return none, err
 			}
@@ -148,7 +148,7 @@ func (s *server) search(ctx context.Context, view people.ViewFunc, caller access
 	case p.Invalidated || !p.Known && !hasResults:
 		return b, rest.NotFound("patient")
 	}
-	p.Restrictions, err = directory.NameCarers(ctx, s.env.Store.Within(directory.MaxAge), p.Restrictions)
+	p.Restrictions, err = directory.NameCarers(ctx, s.env.Store.Within(directory.NamesAge), p.Restrictions)
 	if err != nil {
 		return b, err
 	}

@@ -114,7 +114,7 @@ func newest(ctx context.Context, env *service.Env, c service.Call, in people.Vie
 	}
 	hidden = hidden.For(c.Caller())
 	if hidden != nil {
-		hidden, err = directory.NameCarers(ctx, env.Store.Within(directory.MaxAge), hidden)
+		hidden, err = directory.NameCarers(ctx, env.Store.Within(directory.NamesAge), hidden)
 	}
 	if err != nil {
 		return fhir.Response{}, err
