@@ -33,7 +33,7 @@ type operation struct {
 	// parts is the batch size. places holds the indexes of the patients read, for the staleness check.
 	parts  int
 	places []int
-	// change is the version of a patient that an update creates.
+	// change is the lowest version of a patient that an update can create.
 	change workloads.Arrival
 	// If set, send stores the operation's latency there, in place of the time that it took.
 	latency *time.Duration
@@ -176,15 +176,16 @@ func (m *loadClient) updateOf(ctx context.Context, place int, number string) (_ 
 	}
 	body := fmt.Appendf(nil, `{"patches":[{"op":"replace","path":"/gender","value":%q}]}`, next.gender)
 	o := operation{parts: 1, check: func(_ int, a patientResponse) verdict {
-		if a.fault == "" && a.version != 0 && a.version != next.version {
+		if a.fault == "" && a.version != 0 && a.version < next.version {
 			return verdict{fault: faultOther}
 		}
 		return verdict{fault: a.fault}
 	}}
 	o.change = workloads.Arrival{Of: number, Nth: int(next.version)}
-	o.onResult = func(right bool, _ []patientResponse) {
+	o.onResult = func(right bool, responses []patientResponse) {
 		delete(m.versions, place) // a failed update may have been applied
 		if right {
+			next.version = max(next.version, responses[0].version) // the first change after a restore jumps ahead
 			m.versions[place] = next
 			a := &m.load.acknowledged[place]
 			a.at.Store(time.Now().UnixNano())

@@ -140,7 +140,9 @@ func (m *loadClient) drawEventDelay(ctx context.Context) (operation, error) {
 			return responses, nil
 		}
 		acknowledged := time.Now()
-		listed, err := m.awaitEvent(ctx, o.change)
+		change := o.change
+		change.Nth = max(change.Nth, int(responses[0].version))
+		listed, err := m.awaitEvent(ctx, change)
 		*delay = listed.Sub(acknowledged)
 		return responses, err
 	}
