@@ -238,7 +238,8 @@ func (r *recorder) write(ctx context.Context, d *record.ErasureDestination) erro
 	}
 	exists, err := at.Exists(ctx)
 	if err == nil && !exists {
-		err = errors.New("it has no backup of this cluster: mount it, or run vertebra erasure forget-destination")
+		err = errors.New("it has no backup of this cluster: mount it, take a backup there, " +
+			"or run vertebra erasure forget-destination")
 	}
 	if err == nil {
 		_, err = r.service.owner.checkOwner(ctx, at, false)

@@ -72,10 +72,11 @@ func (r *recorder) writeProtections(ctx context.Context, at place, d *record.Era
 		if len(some) == 0 {
 			return nil
 		}
-		if err := at.PutProtections(ctx, some); err != nil {
+		name, err := at.PutProtections(ctx, d.LastObject, some)
+		if err != nil {
 			return err
 		}
-		d.Protections = next
+		d.Protections, d.LastObject = next, name
 	}
 }
 

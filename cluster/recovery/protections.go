@@ -18,13 +18,15 @@ import (
 )
 
 // RecordedProtections returns the protections that a cluster has recorded in its archive since a time, and for which
-// lacks is true. It returns only the newest for each record, in a fixed order. Objects that cannot be read become
-// omissions.
+// lacks is true. It returns only the newest for each record, in a fixed order. It adds the objects that cannot be
+// read to LostRecords.
 func (l *LaterChanges) RecordedProtections(
 	ctx context.Context, c archive.Cluster, since time.Time, lacks func(record.Protection) bool,
 ) ([]record.Protection, error) {
 	all, err := c.Protections(ctx, since, func(err error) {
-		l.omit("an object of cluster %s, which cannot be read: %v", c.ID, err)
+		if lost := fmt.Sprint("an object that cannot be read: ", err); !slices.Contains(l.LostRecords, lost) {
+			l.LostRecords = append(l.LostRecords, lost)
+		}
 	})
 	if err != nil {
 		return nil, err
@@ -58,9 +60,35 @@ func (l *LaterChanges) findRecorded(ctx context.Context, a *archive.Archive, new
 	return err
 }
 
-// reapplyRecorded reapplies the recorded protections of a cluster. states is as in compareLater.
-func (r RestoreOptions) reapplyRecorded(ctx context.Context, cluster string, states []*storage.Shard) error {
-	for _, p := range r.Later.Recorded[cluster] {
+// ranUntil returns the latest time at which a cluster is known to have run.
+func (l *LaterChanges) ranUntil(newest archive.Moment) time.Time {
+	until := newest.Cut.Time
+	for _, p := range l.Recorded[newest.Backup.Cluster] {
+		if p.Time.After(until) {
+			until = p.Time
+		}
+	}
+	return until
+}
+
+// reapplyBetween reapplies the recorded protections of some slots that follow one cut, up to a later point in time.
+func (r RestoreOptions) reapplyBetween(
+	ctx context.Context, from archive.Cut, to archive.Moment, slots archive.ShardCut, states []*storage.Shard,
+) error {
+	lacks := func(p record.Protection) bool {
+		slot := record.Subject(p.Subject).Slot()
+		return slots.Low <= slot && slot <= slots.High && !from.Has(p) && to.Cut.Has(p)
+	}
+	recorded, err := r.Later.RecordedProtections(ctx, r.Archive.Cluster(to.Backup.Cluster), from.Time, lacks)
+	if err != nil {
+		return err
+	}
+	return r.reapplyRecorded(ctx, recorded, states)
+}
+
+// reapplyRecorded reapplies recorded protections. states is as in compareLater.
+func (r RestoreOptions) reapplyRecorded(ctx context.Context, all []record.Protection, states []*storage.Shard) error {
+	for _, p := range all {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
@@ -69,7 +97,7 @@ func (r RestoreOptions) reapplyRecorded(ctx context.Context, cluster string, sta
 			return err
 		}
 		if err := r.reapply(table, p.Record(), states); err != nil {
-			return fmt.Errorf("the protections that cluster %s recorded: %w", cluster, err)
+			return fmt.Errorf("a recorded protection: %w", err)
 		}
 	}
 	return nil

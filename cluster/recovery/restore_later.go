@@ -27,6 +27,8 @@ type LaterChanges struct {
 	// Omissions describe, for the operator, the later data whose protections are not reapplied. Restore adds the shards
 	// that it cannot read in full.
 	Omissions []string
+	// LostRecords describe the objects of recorded protections that are missing or unreadable.
+	LostRecords []string
 	// until is the argument of FindLater.
 	until time.Time
 }
@@ -61,7 +63,7 @@ func (r RestoreOptions) compareLater(ctx context.Context, states []*storage.Shar
 	// The protections of each cluster precede those of its successors.
 	own := r.Moment.Backup.Cluster
 	if len(r.Later.Sources) == 0 || r.Later.Sources[0].Moment.Backup.Cluster != own {
-		if err := r.reapplyRecorded(ctx, own, states); err != nil {
+		if err := r.reapplyRecorded(ctx, r.Later.Recorded[own], states); err != nil {
 			return err
 		}
 	}
@@ -78,7 +80,7 @@ func (r RestoreOptions) compareLater(ctx context.Context, states []*storage.Shar
 				return fmt.Errorf("shard %d as it was at %s: %w", s.Shard, archive.Stamp(source.Moment.Cut.Time), err)
 			}
 		}
-		if err := r.reapplyRecorded(ctx, source.Moment.Backup.Cluster, states); err != nil {
+		if err := r.reapplyRecorded(ctx, r.Later.Recorded[source.Moment.Backup.Cluster], states); err != nil {
 			return err
 		}
 	}
@@ -95,20 +97,23 @@ func (r RestoreOptions) overlaps(later archive.ShardCut, states []*storage.Shard
 	return false
 }
 
-// compareIntact falls back to the newest point in time at which the slots of a damaged shard can be read, and records
-// what that leaves out.
+// compareIntact falls back to the newest point in time at which the slots of a damaged shard can be read, and to the
+// recorded protections after it. It notes what that may leave out.
 func (r RestoreOptions) compareIntact(
 	ctx context.Context, source LaterSource, slots archive.ShardCut, states []*storage.Shard, damage error,
 ) error {
-	cluster, upTo := source.Moment.Backup.Cluster, r.Moment.Cut.Time
+	newest, cluster, upTo := source.Moment, source.Moment.Backup.Cluster, r.Moment.Cut
 	needed := func(s archive.ShardCut) bool { return sharesSlots(s, slots) }
 	intact, found, err := r.Archive.Cluster(cluster).NewestIntact(ctx, source.Moment.Cut.Time, needed)
-	if found && intact.Cut.Time.After(upTo) {
-		source.Moment, upTo = intact, intact.Cut.Time
+	if found && intact.Cut.Time.After(upTo.Time) {
+		source.Moment, upTo = intact, intact.Cut
 		err = r.compareSlots(ctx, source, slots, states)
 	}
-	r.Later.omit("shard %d of cluster %s after %s, which cannot be read: %v", slots.Shard, cluster, archive.Stamp(upTo), damage)
-	return err
+	r.Later.omit("shard %d of cluster %s after %s, which cannot be read: %v", slots.Shard, cluster, archive.Stamp(upTo.Time), damage)
+	if err != nil {
+		return err
+	}
+	return r.reapplyBetween(ctx, upTo, newest, slots, states)
 }
 
 func (l *LaterChanges) omit(format string, args ...any) {

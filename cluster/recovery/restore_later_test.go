@@ -79,6 +79,58 @@ func TestLaterChangesComeFromSuccessors(t *testing.T) {
 	})
 }
 
+// recordChange writes a record, and records it in the archive of a backup as a protection.
+func recordChange(t *testing.T, n *cluster.Node, location, backupID string, subject record.Subject, name string) {
+	t.Helper()
+	Pause(t, time.Second)
+	Update(t, n, subject, record.RequestID{}, Put(subject, name, "york"))
+	view, err := n.View(t.Context(), subject, cluster.Freshness{})
+	NoError(t, err)
+	defer view.Close()
+	rec, _, err := view.Get(PatientKey(subject))
+	NoError(t, err)
+	p := record.Protection{
+		Subject: string(subject), Table: record.Demographics, Version: rec.Version, Index: rec.Index,
+		Time: time.UnixMicro(rec.Time), Body: rec.Body,
+	}
+	a := OpenArchive(t, location, nil)
+	id := RestoreOptionsFor(t, a, archive.Choice{Backup: backupID}).Moment.Backup.Cluster
+	_, err = a.Cluster(id).PutProtections(t.Context(), "", []record.Protection{p})
+	NoError(t, err)
+}
+
+// Without a schedule, only a recorded protection shows that the original has run on.
+func TestARecordedProtectionExposesACopy(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
+		live, location := StartPopulated(t, 1), t.TempDir()
+		wanted := backUpChange(t, live, location, "a", "restored")
+		options := RestoreOptionsFor(t, OpenArchive(t, location, nil), archive.Choice{Backup: wanted})
+		backUpChange(t, RestoreStandalone(t, options, FastBackups), location, "b", "trial")
+		recordChange(t, live, location, wanted, "c", "recorded")
+		if changes, omissions := laterChanges(t, location, wanted); changes != "recorded" || len(omissions) != 1 {
+			t.Errorf("changes %q, omissions %q", changes, omissions)
+		}
+	})
+}
+
+func TestRecordedProtectionsCoverADamagedBackup(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
+		n, location := StartPopulated(t, 1, func(c *cluster.Config) { c.Shards = 1 }), t.TempDir()
+		wanted := backUpChange(t, n, location, "a", "restored")
+		old := archiveFiles(t, location)
+		recordChange(t, n, location, wanted, "b", "recorded")
+		backUpChange(t, n, location, "c", "lost")
+		for _, file := range archiveFiles(t, location) {
+			if !slices.Contains(old, file) && strings.HasPrefix(filepath.Base(file), "part-") {
+				NoError(t, os.Remove(file))
+			}
+		}
+		if changes, omissions := laterChanges(t, location, wanted); changes != "recorded" || len(omissions) == 0 {
+			t.Errorf("changes %q, omissions %q", changes, omissions)
+		}
+	})
+}
+
 // archiveFiles lists the objects in an archive directory.
 func archiveFiles(t *testing.T, location string) (files []string) {
 	err := filepath.WalkDir(location, func(path string, entry os.DirEntry, err error) error {

@@ -40,6 +40,7 @@ func FindLater(
 	if err := later.findRecorded(ctx, a, own); err != nil {
 		return nil, err
 	}
+	end = later.ranUntil(own)
 	candidates, err := later.candidates(ctx, a, m, confirmed)
 	if err != nil {
 		return nil, err
@@ -61,10 +62,10 @@ func FindLater(
 		switch alongside := first.Time.Before(end) || created.Add(forkTolerance).Before(end); {
 		case descends && !alongside, slices.Contains(confirmed, first.Cluster):
 			later.Sources = append(later.Sources, LaterSource{newest, slices.MinFunc([]time.Time{created, end}, time.Time.Compare)})
-			end = newest.Cut.Time
 			if err := later.findRecorded(ctx, a, newest); err != nil {
 				return nil, err
 			}
+			end = later.ranUntil(newest)
 		case descends:
 			later.omit("cluster %s, a copy that ran alongside this one: "+advice, first.Cluster)
 		default: // unrelated, damaged, or restored by a release that recorded no ancestors

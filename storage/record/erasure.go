@@ -64,7 +64,9 @@ type ErasureDestination struct {
 	// Index is the log index of the newest erasure that the archive has. It has all earlier ones too.
 	Index uint64 `json:"index,omitempty"`
 	// Protections identifies the newest entry of [ProtectionRegister] that the archive has, with all earlier ones.
+	// LastObject names the object that holds it.
 	Protections string `json:"protections,omitempty"`
+	LastObject  string `json:"lastObject,omitempty"`
 	// Problem is the error of the last attempt to write to the archive.
 	Problem string `json:"problem,omitempty"`
 	// If set, Forgotten is when an operator declared the archive gone. A later backup there undoes that.

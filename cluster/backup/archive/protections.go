@@ -15,54 +15,75 @@ import (
 
 func (c Cluster) protectionsFolder() string { return path.Join(c.ID, "protections") }
 
-// PutProtections records some protections in one object, whose name has the time of the newest and a digest of all.
-func (c Cluster) PutProtections(ctx context.Context, some []record.Protection) error {
-	newest := slices.MaxFunc(some, func(a, b record.Protection) int { return a.Time.Compare(b.Time) })
-	content, err := json.Marshal(some)
-	if err != nil {
-		return err
-	}
-	digest := sha256.Sum256(content)
-	name := path.Join(c.protectionsFolder(), fmt.Sprintf("%s-%x", newest.Time.UTC().Format(idTime), digest[:16]))
-	if _, err := c.archive.put(ctx, name, content); !errors.Is(err, ErrExists) {
-		return err
-	}
-	return nil // an earlier attempt wrote it
+// protectionsObject is the content of an object of protections.
+type protectionsObject struct {
+	// If set, Previous is the object that was written before this one. It reveals the loss of any but the last.
+	Previous    string              `json:"previous,omitempty"`
+	Protections []record.Protection `json:"protections"`
 }
 
-// Protections returns the recorded protections that a point in time may lack, and some that it has. It skips older
-// objects, which may have been encrypted with a key that has since been retired. It reports each unreadable object to
-// skip, and fails only if the archive is unreachable.
+// PutProtections records some protections in one object, and returns its name. That has the time of the newest and a
+// digest of the content. previous is the name that the last call has returned, if any.
+func (c Cluster) PutProtections(ctx context.Context, previous string, some []record.Protection) (string, error) {
+	newest := slices.MaxFunc(some, func(a, b record.Protection) int { return a.Time.Compare(b.Time) })
+	content, err := json.Marshal(protectionsObject{previous, some})
+	if err != nil {
+		return "", err
+	}
+	digest := sha256.Sum256(content)
+	name := fmt.Sprintf("%s-%x", newest.Time.UTC().Format(idTime), digest[:16])
+	_, err = c.archive.put(ctx, path.Join(c.protectionsFolder(), name), content)
+	if errors.Is(err, ErrExists) { // an earlier attempt wrote it
+		return name, nil
+	}
+	return name, err
+}
+
+// Protections returns the recorded protections that a point in time may lack, and some that it has. It reports each
+// object that is missing or unreadable to skip, and fails only if the archive is unreachable.
 func (c Cluster) Protections(ctx context.Context, since time.Time, skip func(error)) ([]record.Protection, error) {
+	// An object from before the point in time is read in case a clock was behind, but its key may have been retired, and
+	// an operator may have deleted it.
+	precedes := func(name string) bool { return timeOfID(path.Base(name)).Add(time.Second).Before(since) }
 	names, err := c.protectionNames(ctx, func(newest time.Time) bool { return !isWellBefore(newest, since) })
 	if err != nil {
 		return nil, err
 	}
-	objects := make([][]record.Protection, len(names))
+	objects := make([]protectionsObject, len(names))
 	unreadable := make([]error, len(names))
 	err = forEach(ctx, len(names), readAhead, func(ctx context.Context, i int) error {
 		err := c.archive.getJSON(ctx, names[i], &objects[i])
-		if IsUnreadable(err) {
-			objects[i], unreadable[i] = nil, err
-			return nil
+		if !IsUnreadable(err) {
+			return err
 		}
-		return err
+		objects[i] = protectionsObject{}
+		if !precedes(names[i]) {
+			unreadable[i] = err
+		}
+		return nil
 	})
 	if err != nil {
 		return nil, err
 	}
-	for _, err := range unreadable {
-		if err != nil {
-			skip(err)
+	var all []record.Protection
+	for i, object := range objects {
+		if unreadable[i] != nil {
+			skip(unreadable[i])
 		}
+		previous := path.Join(c.protectionsFolder(), object.Previous)
+		_, listed := slices.BinarySearch(names, previous)
+		if object.Previous != "" && !listed && !precedes(previous) {
+			skip(fmt.Errorf("%s is missing: %w", previous, ErrDamaged))
+		}
+		all = append(all, object.Protections...)
 	}
-	return slices.Concat(objects...), nil
+	return all, nil
 }
 
 // isWellBefore reports whether one time precedes another, even if they are from the clocks of different leaders.
 func isWellBefore(a, b time.Time) bool { return a.Before(b.Add(-clockMargin)) }
 
-// protectionNames returns the names of the objects of protections for whose newest time include is true.
+// protectionNames returns the sorted names of the objects of protections for whose newest time include is true.
 func (c Cluster) protectionNames(ctx context.Context, include func(newest time.Time) bool) ([]string, error) {
 	items, err := c.archive.store.list(ctx, c.protectionsFolder())
 	var names []string
@@ -71,6 +92,7 @@ func (c Cluster) protectionNames(ctx context.Context, include func(newest time.T
 			names = append(names, path.Join(c.protectionsFolder(), item.Name))
 		}
 	}
+	slices.Sort(names)
 	return names, err
 }
 

@@ -123,12 +123,14 @@ func TestPruneRemovesAbandonedJobs(t *testing.T) {
 func TestProtectionsStayUntilEveryBackupIsLater(t *testing.T) {
 	c := must(Open(t.TempDir(), nil)).Cluster("c1")
 	putFullBackups(t, c, 0, 200, 400)
+	previous := ""
 	for _, at := range []float64{10, 190, 210, 410} {
 		some := []record.Protection{{Subject: "p", Index: uint64(at), Time: minute(at)}}
-		check(t, errors.Join(c.PutProtections(t.Context(), some), c.PutProtections(t.Context(), some)))
+		must(c.PutProtections(t.Context(), previous, some))
+		previous = must(c.PutProtections(t.Context(), previous, some)) // a retry
 	}
 	recorded := func() (indexes []uint64) {
-		for _, p := range must(c.Protections(t.Context(), minute(0), func(err error) { t.Error(err) })) {
+		for _, p := range must(c.Protections(t.Context(), minute(0), func(error) {})) {
 			indexes = append(indexes, p.Index)
 		}
 		return indexes
@@ -145,17 +147,40 @@ func TestProtectionsStayUntilEveryBackupIsLater(t *testing.T) {
 		if got := recorded(); !slices.Equal(got, step.want) {
 			t.Errorf("since minute %v: got %v, want %v", step.since, got, step.want)
 		}
+		must(c.Protections(t.Context(), minute(step.since), func(err error) { t.Errorf("a pruned object is missed: %v", err) }))
 	}
 }
 
-func TestAnUnreadableObjectHidesNoOtherProtection(t *testing.T) {
-	c := must(Open(t.TempDir(), nil)).Cluster("c1")
-	for at := range 2 {
-		check(t, c.PutProtections(t.Context(), []record.Protection{{Subject: "p", Time: minute(float64(at))}}))
+func TestALostObjectOfProtectionsIsReported(t *testing.T) {
+	for how, lose := range map[string]func(Cluster, string){
+		"corrupt": func(c Cluster, name string) { flipBit(t, c.archive, name) },
+		"missing": func(c Cluster, name string) { check(t, c.archive.store.remove(t.Context(), name)) },
+	} {
+		c, previous := must(Open(t.TempDir(), nil)).Cluster("c1"), ""
+		backup := putFullBackups(t, c, 0)[0]
+		for _, at := range []float64{1, 2} {
+			previous = must(c.PutProtections(t.Context(), previous, []record.Protection{{Subject: "p", Time: minute(at)}}))
+		}
+		lose(c, must(c.protectionNames(t.Context(), minute(1).Equal))[0])
+		skipped := 0
+		if found := must(c.Protections(t.Context(), minute(0), func(error) { skipped++ })); len(found) != 1 || skipped != 1 {
+			t.Errorf("%s: found %d, and skipped %d", how, len(found), skipped)
+		}
+		if _, findings, err := (&Verifier{Archive: c.archive}).Verify(t.Context(), backup); err != nil || len(findings) != 1 {
+			t.Errorf("%s: a verification finds %v: %v", how, findings, err)
+		}
 	}
-	flipBit(t, c.archive, must(c.protectionNames(t.Context(), minute(0).Equal))[0])
-	skipped := 0
-	if found := must(c.Protections(t.Context(), minute(0), func(error) { skipped++ })); len(found) != 1 || skipped != 1 {
-		t.Errorf("found %d, and skipped %d", len(found), skipped)
+}
+
+func TestARetiredKeyOfEarlierProtectionsRaisesNoAlarm(t *testing.T) {
+	dir := t.TempDir()
+	before := must(Open(dir, keys(1, "a"))).Cluster("c1")
+	must(before.PutProtections(t.Context(), "", []record.Protection{{Subject: "p", Time: minute(10)}}))
+	for since, want := range map[float64]int{9: 1, 11: 0} {
+		skipped := 0
+		must(must(Open(dir, keys(2, "b"))).Cluster("c1").Protections(t.Context(), minute(since), func(error) { skipped++ }))
+		if skipped != want {
+			t.Errorf("since minute %v: %d objects are reported, want %d", since, skipped, want)
+		}
 	}
 }

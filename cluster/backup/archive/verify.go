@@ -257,6 +257,10 @@ func (v *Verifier) Verify(ctx context.Context, b Backup) (newest Cut, findings [
 		_, failed := c.Erasures(ctx, b.Time)
 		note(failed)
 	}
+	if err == nil {
+		_, failed := c.Protections(ctx, b.Time, note)
+		note(failed)
+	}
 	if v.bases == nil {
 		v.bases = map[string]error{}
 	}

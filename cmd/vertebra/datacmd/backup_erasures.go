@@ -99,6 +99,7 @@ func (c archiveCheck) search(
 	for _, location := range slices.Compact(locations) {
 		if c.ignore {
 			fmt.Fprintln(out, uncheckedWarning, location, "is ignored")
+			printOmissions(out, &recovery.LaterChanges{Omissions: []string{location + ", which is ignored"}})
 		} else if err := search(location); err != nil {
 			fmt.Fprintf(out, "%s %s: %v\n", uncheckedWarning, location, err)
 		}

@@ -293,6 +293,7 @@ func (r *restoreOptions) whole(ctx context.Context) error {
 	}
 	_, err = fmt.Fprintf(r.Stdout, `%s %s
 Restrictions, opt-outs and revocations after %s are undone: reapply them before you admit clients.
+Later merges, invalidations and new identities are undone too, and ended subscriptions are back: repeat those changes.
 Tokens and sessions have ended. No webhook is called until: vertebra events webhook resume
 No backups are taken until: vertebra backup schedule
 `, r.NodeID, next, archive.Stamp(r.Until()))
@@ -373,7 +374,7 @@ func (r *restoreOptions) findLater(ctx context.Context, resumed *datadir.Restore
 }
 
 func printOmissions(out io.Writer, later *recovery.LaterChanges) {
-	for _, omission := range later.Omissions {
+	for _, omission := range slices.Concat(later.Omissions, later.LostRecords) {
 		fmt.Fprintln(out, "WARNING: restrictions, opt-outs and revocations are not reapplied from", omission)
 	}
 }
