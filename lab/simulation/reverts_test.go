@@ -139,7 +139,8 @@ func (m *machine) mayEndWith(why error) bool {
 		return true
 	}
 	isDamaged := errors.Is(why, cluster.ErrDamaged) && m.damaged.Load()
-	isOld := m.isClone || m.rolledBack.Load() != nil
+	// A wrong byte in the store's last log file looks like a torn write, so the synced writes after it are lost.
+	isOld := m.isClone || m.rolledBack.Load() != nil || m.damaged.Load()
 	return isDamaged || isOld && errors.Is(why, cluster.ErrReverted)
 }
 
