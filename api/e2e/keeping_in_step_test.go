@@ -39,9 +39,10 @@ func (s *spine) follower(persona, mailbox string) follower {
 	return follower{s, persona, mailbox}
 }
 
-func (f follower) send(method, path, body string) *httptest.ResponseRecorder {
-	return f.ask(f.persona, method, "/multicast-notification-service"+path, body, "Content-Type", "application/fhir+json",
-		"X-Correlation-ID", uuid.NewString(), "NHSD-End-User-Organisation-ODS", "A83008")
+func (f follower) send(method, path, body string, headers ...string) *httptest.ResponseRecorder {
+	headers = append(headers, "Content-Type", "application/fhir+json", "X-Correlation-ID", uuid.NewString(),
+		"NHSD-End-User-Organisation-ODS", "A83008")
+	return f.ask(f.persona, method, "/multicast-notification-service"+path, body, headers...)
 }
 
 func (f follower) subscribe(status int, criteria string) {
@@ -240,6 +241,28 @@ func TestDeletedListHasNoMembers(t *testing.T) {
 		if stored != 2 {
 			t.Errorf("%d memberships are stored, want the other application's two", stored)
 		}
+	})
+}
+
+func TestALateRetryChangesNoList(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		s := newIdentitySpine(t)
+		f, a := s.follower("app:mns", "B86016A"), someoneAt(1)
+		s.load(a.plain())
+		attempt := func(method, path string, id int) {
+			f.expect(f.send(method, path, "", "X-Request-ID", fmt.Sprintf("00000000-0000-4000-8000-%012d", id)), 204)
+		}
+		member := "/lists/ward/" + a.number
+		attempt("DELETE", "/lists/ward", 1) // the list does not exist yet
+		attempt("PUT", member, 2)
+		attempt("DELETE", "/lists/ward", 1)
+		f.list("GET", "ward", a.number, 204)
+		attempt("DELETE", member, 3)
+		attempt("PUT", member, 2)
+		f.list("GET", "ward", a.number, 404)
+		attempt("PUT", member, 4)
+		attempt("DELETE", member, 3)
+		f.list("GET", "ward", a.number, 204)
 	})
 }
 

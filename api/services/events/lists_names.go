@@ -119,35 +119,38 @@ func tooManyLists() error {
 	return &SignalError{Status: 422, body: fhir.Object("resourceType", "OperationOutcome", "issue", fhir.Array(issue))}
 }
 
-// Delete deletes the list, if it exists. It needs versions.Release11.
+// Delete deletes the list. It counts a deletion even if there is no such list, so that the request's outcome is stored. It
+// needs versions.Release11.
 func (l PatientList) Delete(tx *txn.Tx) error {
-	_, err := deleteLists(tx, l.application, func(name string) bool { return name == l.name })
-	return err
+	o, _, err := ownedListsTable.Get(tx, ListsKey(l.application))
+	if err != nil {
+		return err
+	}
+	delete(o.Generations, l.name)
+	o.putAfterDeletion(tx, l.application)
+	return nil
 }
 
 // DeleteAllLists deletes an application's lists, and reports whether it had any. It needs versions.Release11, and the
 // subject of ListsKey.
 func DeleteAllLists(tx *txn.Tx, application string) (bool, error) {
-	return deleteLists(tx, application, func(string) bool { return true })
-}
-
-// deleteLists deletes the chosen lists, and reports whether there were any. The record outlives the last list, so that no
-// generation is used again.
-func deleteLists(tx *txn.Tx, application string, chosen func(name string) bool) (bool, error) {
-	key := ListsKey(application)
-	o, _, err := ownedListsTable.Get(tx, key)
+	o, _, err := ownedListsTable.Get(tx, ListsKey(application))
 	if err != nil {
 		return false, err
 	}
-	before := len(o.Generations)
-	maps.DeleteFunc(o.Generations, func(name string, _ uint64) bool { return chosen(name) })
-	if len(o.Generations) == before {
+	if len(o.Generations) == 0 {
 		return false, nil
 	}
+	clear(o.Generations)
+	o.putAfterDeletion(tx, application)
+	return true, nil
+}
+
+// putAfterDeletion counts a deletion and stores the record. That outlives the last list, so that no generation is used again.
+func (o ownedLists) putAfterDeletion(tx *txn.Tx, application string) {
 	o.Owner = ownerID(application)
 	o.Deletions++
-	ownedListsTable.Put(tx, key, o)
-	return true, nil
+	ownedListsTable.Put(tx, ListsKey(application), o)
 }
 
 // DeletedLists mirrors the records of the applications that have deleted a list. It implements mirror.Mirror and

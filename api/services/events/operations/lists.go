@@ -32,6 +32,17 @@ func (s *signalsServer) serveMembership(ctx context.Context, o service.Operation
 	})
 }
 
+// changeOnce runs a transaction about a list or a membership, unless an earlier attempt of the request has. A late retry
+// would otherwise undo the client's next change.
+func changeOnce(ctx context.Context, c service.Call, resource string, subject record.Subject, change txn.Func) error {
+	request := c.Request().ResourceID(resource, nil)
+	_, err := c.Store().UpdateOnce(ctx, subject, request, txn.Repeatable(func(tx *txn.Tx) error {
+		tx.SetOutcome(request, record.Outcome{Status: 204, Subject: subject})
+		return change(tx)
+	}))
+	return err
+}
+
 // AddToList implements vertebrav1.EventSignalsServer.
 func (s *signalsServer) AddToList(ctx context.Context, r *vertebrav1.ListMemberRequest) (*httpbody.HttpBody, error) {
 	add := service.Operation{Name: "AddToList", Writes: true}
@@ -48,7 +59,7 @@ func (s *signalsServer) AddToList(ctx context.Context, r *vertebrav1.ListMemberR
 			return err
 		}
 		hint := &prefetch.Hint{Keys: people.KeysOfEach(people.DecisionKey("")), Tables: []record.Table{record.PatientLists}}
-		return c.Store().Update(prefetch.With(ctx, hint), record.Subject(m.Number), txn.Repeatable(m.Add))
+		return changeOnce(prefetch.With(ctx, hint), c, r.GetName(), record.Subject(m.Number), m.Add)
 	})
 }
 
@@ -85,7 +96,7 @@ func (s *signalsServer) DeleteList(ctx context.Context, r *vertebrav1.DeleteList
 		if !s.env.Supports(versions.Release11) { // an older node would go on matching its members
 			return fhir.Response{}, events.NewSignalError(503, "A list cannot be deleted until the cluster's upgrade is finalised")
 		}
-		return fhir.Response{Status: 204}, c.Store().Update(ctx, list.Subject(), txn.Repeatable(list.Delete))
+		return fhir.Response{Status: 204}, changeOnce(ctx, c, r.GetName(), list.Subject(), list.Delete)
 	})
 }
 
@@ -99,7 +110,7 @@ func (s *signalsServer) RemoveFromList(ctx context.Context, r *vertebrav1.ListMe
 			return err
 		}
 		for _, l := range listed {
-			if err := c.Store().Update(ctx, record.Subject(l.number), txn.Repeatable(m.Remove)); err != nil {
+			if err := changeOnce(ctx, c, r.GetName(), record.Subject(l.number), m.Remove); err != nil {
 				return err
 			}
 		}
