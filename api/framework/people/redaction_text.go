@@ -168,12 +168,37 @@ func (d *details) addStreets(line string) {
 		return
 	}
 	for _, match := range numberedPlace.FindAllStringSubmatch(line, -1) {
-		if len(strings.Fields(match[1])) == 1 {
+		words := strings.Fields(match[1])
+		if len(words) == 1 {
 			d.add(match[1])
-		} else if folded, _ := fold(match[1]); len(folded) >= shortestWithDigit {
-			d.streets = d.with(d.streets, folded)
+			continue
+		}
+		for _, street := range spellingsOf(words) {
+			if folded, _ := fold(street); len(folded) >= shortestWithDigit {
+				d.streets = d.with(d.streets, folded)
+			}
 		}
 	}
+}
+
+// streetKinds has the common last words of streets' names, each with its abbreviations.
+var streetKinds = [][]string{
+	{"avenue", "ave", "av"}, {"close", "cl"}, {"court", "ct"}, {"crescent", "cres"}, {"drive", "dr"},
+	{"gardens", "gdns"}, {"grove", "gr"}, {"lane", "ln"}, {"place", "pl"}, {"road", "rd"}, {"square", "sq"},
+	{"street", "st"}, {"terrace", "terr", "ter"},
+}
+
+// spellingsOf returns the name of a street with its last word in full, and in each abbreviation.
+func spellingsOf(words []string) (spellings []string) {
+	last := strings.ToLower(strings.TrimSuffix(words[len(words)-1], "."))
+	at := slices.IndexFunc(streetKinds, func(forms []string) bool { return slices.Contains(forms, last) })
+	if at < 0 {
+		return []string{strings.Join(words, " ")}
+	}
+	for _, form := range streetKinds[at] {
+		spellings = append(spellings, strings.Join(words[:len(words)-1], " ")+" "+form)
+	}
+	return spellings
 }
 
 func (d *details) addFolded(text string, shortest int) {
