@@ -1,6 +1,8 @@
 package results
 
 import (
+	"strings"
+
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/clinical"
 )
@@ -45,9 +47,9 @@ func (f flagFinder) of(test *fhir.Value, resolve func(*fhir.Value) *fhir.Value) 
 	f[test] = worst
 	if status := test.Get("status").Str(); status != "entered-in-error" && status != "cancelled" {
 		for _, part := range append([]*fhir.Value{test}, test.Get("component").List()...) {
-			if flag := clinical.FlagOf(part); flag.Concern > worst.Concern {
+			if flag := clinical.FlagOf(part); flag.Concern != clinical.NoConcern {
 				flag.Text = fhir.Truncate(clinical.Describe(part.Get("code"))) + ": " + fhir.Truncate(flag.Text)
-				worst = flag
+				worst = worse(worst, flag)
 			}
 		}
 	}
@@ -55,10 +57,20 @@ func (f flagFinder) of(test *fhir.Value, resolve func(*fhir.Value) *fhir.Value) 
 	return f[test]
 }
 
-// worse returns the flag of more concern, or the first of two equal ones.
+// maxFlagBytes is the length from which a flag names no further critical test, and ends in moreFlags.
+const maxFlagBytes, moreFlags = 300, "; and more"
+
+// worse returns the flag of more concern. Of two equal ones it returns the first, unless they are critical: then it names
+// both.
 func worse(a, b clinical.Flag) clinical.Flag {
-	if b.Concern > a.Concern {
+	switch {
+	case b.Concern > a.Concern:
 		return b
+	case b.Concern != clinical.Critical || strings.Contains(a.Text, b.Text):
+	case len(a.Text) < maxFlagBytes:
+		a.Text += "; " + b.Text
+	case !strings.HasSuffix(a.Text, moreFlags):
+		a.Text += moreFlags
 	}
 	return a
 }

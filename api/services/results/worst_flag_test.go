@@ -31,6 +31,8 @@ func TestAListedReportHasItsWorstFlag(t *testing.T) {
 		want      string
 	}{
 		"normal": {[]string{report("Na"), test("Na", "N", "")}, "final"},
+		"two are critical": {[]string{report("Na Ca K"), test("Na", "LL", ""), test("Ca", "HH", ""), test("K", "H", "")},
+			"final AA Na: Critical low; Ca: Critical high"},
 		"the worst is last": {[]string{report("Na K"), test("Na", "L", ""), test("K", "HH", "")},
 			"final AA K: Critical high"},
 		"in groups that contain each other": {[]string{report("a"), test("a", "N", `,"hasMember":`+refer("b")),
