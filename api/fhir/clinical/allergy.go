@@ -2,6 +2,7 @@ package clinical
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -38,7 +39,7 @@ func readAllergy(source *fhir.Value) Allergy {
 	if code == nil && read.Text() != "" {
 		code = fhir.Object("text", read.Text())
 	}
-	named, details := withoutAbsence(code), allergyDetails(source)
+	named, details := withoutAbsence(code), allergyDetails(source, false)
 	if code != nil && named == nil && !isUnknownSubstance(code) && !slices.ContainsFunc(details, statesSomething) {
 		if slices.ContainsFunc(details, fhir.IsReviewNotice) {
 			return unreviewed
@@ -47,6 +48,7 @@ func readAllergy(source *fhir.Value) Allergy {
 		return Allergy{Text: denial, Line: denial}
 	}
 	name, marks := Describe(named), allergyMarks(source)
+	details = allergyDetails(source, true)
 	a := Allergy{
 		Source: source, Code: named, Ended: hasCode(source.Get("clinicalStatus"), "inactive", "resolved"),
 		Text: join("; ", slices.Concat([]string{name}, details, marks)), Line: name,
@@ -59,13 +61,20 @@ func readAllergy(source *fhir.Value) Allergy {
 
 func statesSomething(text string) bool { return !statesAbsence(text) && !fhir.IsReviewNotice(text) }
 
-// allergyDetails returns the reactions of an allergy and its notes as texts.
-func allergyDetails(allergy *fhir.Value) (details []string) {
-	for _, reaction := range allergy.Get("reaction").List() {
+// allergyDetails returns the reactions of an allergy and its notes as texts. With numbered, each of several reactions
+// is one text, so that a reader can tell whose severity is whose.
+func allergyDetails(allergy *fhir.Value, numbered bool) (details []string) {
+	reactions := allergy.Get("reaction").List()
+	for i, reaction := range reactions {
+		var parts []string
 		for _, c := range append([]*fhir.Value{reaction.Get("substance")}, reaction.Get("manifestation").List()...) {
-			details = append(details, cmp.Or(nameOf(c), firstCode(c)))
+			parts = append(parts, cmp.Or(nameOf(c), firstCode(c)))
 		}
-		details = append(details, reaction.Get("description").Str(), reaction.Get("severity").Str())
+		parts = append(parts, reaction.Get("description").Str(), reaction.Get("severity").Str())
+		if numbered && len(reactions) > 1 {
+			parts = []string{fmt.Sprintf("reaction %d [%s]", i+1, join(", ", parts))}
+		}
+		details = append(details, parts...)
 	}
 	for _, note := range allergy.Get("note").List() {
 		details = append(details, note.Get("text").Str())
@@ -73,8 +82,11 @@ func allergyDetails(allergy *fhir.Value) (details []string) {
 	return details
 }
 
-// allergyMarks returns the words for an allergy's flags and statuses.
+// allergyMarks returns the words for an allergy's onset, flags and statuses.
 func allergyMarks(allergy *fhir.Value) (marks []string) {
+	if onset := allergy.Get("onsetString").Str(); onset != "" {
+		marks = append(marks, "onset: "+onset)
+	}
 	if allergy.Get("type").Str() == "intolerance" {
 		marks = append(marks, "intolerance")
 	}

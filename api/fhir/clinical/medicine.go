@@ -45,11 +45,13 @@ type Product struct {
 	Withheld bool
 }
 
-// Dose is the sender's words for one dosage. No wording is derived from coded doses.
+// Dose is the sender's words for one dosage. No amount or timing is derived from coded doses.
 type Dose struct {
 	// Text starts with "then" if the dose follows the previous one. Together is set if both apply at once.
 	Text     string
 	Together bool
+	// Conditions has the coded limits, which the words may omit: when the dose is needed, its route and its maximum.
+	Conditions string
 }
 
 // Supplies holds a record's MedicationDispenses by the reference to their order.
@@ -164,12 +166,37 @@ func readProduct(resource, quantity *fhir.Value) Product {
 		parts = append(parts, dosage.Get("patientInstruction").Str())
 		p.Withheld = p.Withheld || slices.ContainsFunc(parts, isNotice)
 		dose := Dose{Text: join("; ", parts), Together: i > 0 && sequence(dosages[i-1]) == sequence(dosage)}
+		dose.Conditions = conditionsOf(dosage)
 		if i > 0 && !dose.Together {
 			dose.Text = "then " + dose.Text
 		}
 		p.Doses = append(p.Doses, dose)
 	}
 	return p
+}
+
+// conditionsOf returns the Dose.Conditions of a dosage.
+func conditionsOf(dosage *fhir.Value) string {
+	var all []string
+	if reason := dosage.Get("asNeededCodeableConcept"); reason != nil {
+		all = append(all, "only as needed: "+Describe(reason))
+	} else if literal(dosage.Get("asNeededBoolean")) == "true" {
+		all = append(all, "only as needed")
+	}
+	if route := dosage.Get("route"); route != nil {
+		all = append(all, "route: "+Describe(route))
+	}
+	period := dosage.Get("maxDosePerPeriod")
+	for _, limit := range [...]struct{ most, scope string }{
+		{amount(dosage.Get("maxDosePerAdministration")), "at a time"},
+		{amount(period.Get("numerator")), "in " + amount(period.Get("denominator"))},
+		{amount(dosage.Get("maxDosePerLifetime")), "in a lifetime"},
+	} {
+		if limit.most != "" {
+			all = append(all, "at most "+limit.most+" "+limit.scope)
+		}
+	}
+	return strings.Join(all, "; ")
 }
 
 func isNotice(text string) bool { return text == fhir.WithheldDirections || fhir.IsReviewNotice(text) }

@@ -200,7 +200,10 @@ type search struct {
 	bySound bool
 }
 
-// searches returns up to twenty requests for the query, exact ones first.
+// maxSearches limits the searches for one line.
+const maxSearches = 20
+
+// searches returns up to maxSearches requests for the query, exact ones first.
 func (t searchLine) searches(now time.Time) (all []search) {
 	births := t.births
 	if births == nil { // the API requires a birth date, but accepts a range
@@ -220,7 +223,7 @@ func (t searchLine) searches(now time.Time) (all []search) {
 			} else {
 				pairs = append(pairs, "birthdate", "ge"+b.first.String(), "birthdate", "le"+b.last.String())
 			}
-			pairs = append(pairs, "gender", t.gender, "address-postalcode", t.postcode, "phone", t.phone, "email", t.email)
+			pairs = append(pairs, "gender", t.genderWith(n), "address-postalcode", t.postcode, "phone", t.phone, "email", t.email)
 			if bySound {
 				pairs = append(pairs, "_fuzzy-match", "true")
 			} else {
@@ -238,7 +241,7 @@ func (t searchLine) searches(now time.Time) (all []search) {
 			add(n, true)
 		}
 	}
-	return all
+	return all[:min(len(all), maxSearches)]
 }
 
 // hit converts a Bundle entry, and marks where it differs from the query.

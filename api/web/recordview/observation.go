@@ -39,7 +39,8 @@ func readTest(o gjson.Result) labTest {
 	}
 	parsed, _ := fhir.ParseJSON([]byte(o.Raw)) // the API has parsed it too
 	flag := clinical.FlagOf(parsed)
-	t.Flag, t.Abnormal = flag.Text, flag.Concern != clinical.NoConcern
+	isWithdrawn := o.Get("status").Str == "entered-in-error"
+	t.Flag, t.Abnormal = flag.Text, flag.Concern != clinical.NoConcern && !isWithdrawn
 	return t
 }
 

@@ -68,6 +68,8 @@ func readImplant(r gjson.Result) registryEntry {
 		device.Get("manufacturer").Str, labelled("GTIN", device.Get("udiCarrier.0.deviceIdentifier").Str),
 		labelled("lot", device.Get("lotNumber").Str), labelled("serial number", device.Get("serialNumber").Str),
 		labelled("device", unusual(device, "active")))
+	notes := slices.Concat(web.Texts(r.Get("note.#.text")), web.Texts(device.Get("note.#.text")))
+	detail = web.Join(". ", append(notes, detail)...)
 	return registryEntry{Name: web.Join(", ", name, web.Concept(r.Get("bodySite"))), Status: status,
 		Date: r.Get("timingPeriod.start").Str, Detail: detail}
 }

@@ -41,6 +41,8 @@ type searchLine struct {
 type name struct {
 	family string
 	given  []string
+	// isGender means that the family name is the word that was otherwise read as the gender.
+	isGender bool
 }
 
 // span is an inclusive range of days, with a description.
@@ -140,7 +142,11 @@ func parseSearchLine(line string, now time.Time) (t searchLine) {
 	if found := take(genderPattern); found != nil {
 		t.gender = found[1]
 	}
-	switch t.names = readNames(text); {
+	t.names = readNames(text)
+	if t.gender != "" && len(t.names) == 1 && len(t.names[0].given) == 0 { // as in Susan Male
+		t.names = append(t.names, name{family: t.gender, given: []string{t.names[0].family}, isGender: true})
+	}
+	switch {
 	case t.number != "":
 	case strings.ContainsFunc(text, unicode.IsDigit):
 		t.problem = "Some of the digits are neither a birth date, a postcode, a phone number nor an NHS number, which has ten."
@@ -205,7 +211,7 @@ func readBirth(order string, parts []string, today calendar.Day) (spans []span) 
 }
 
 // readNames returns the ways in which words can be a name. A comma ends the family name. Without one it may be the last word, the
-// first, all but the first, the last two, or all.
+// first, all but the first, the last two, or all, which may lack their hyphens or an apostrophe.
 func readNames(text string) (names []name) {
 	words := func(text string) []string {
 		all := strings.FieldsFunc(text, func(r rune) bool { return strings.ContainsRune(" ,;:()", r) })
@@ -217,7 +223,7 @@ func readNames(text string) (names []name) {
 		})
 	}
 	add := func(family, given []string) {
-		n := name{strings.Join(family, " "), given}
+		n := name{family: strings.Join(family, " "), given: given}
 		if n.family != "" && !slices.ContainsFunc(names, func(other name) bool { return other.family == n.family }) {
 			names = append(names, n)
 		}
@@ -233,8 +239,25 @@ func readNames(text string) (names []name) {
 		add(all[1:], all[:1])
 		add(all[max(n-2, 0):], all[:max(n-2, 0)])
 		add(all, nil)
+		add([]string{joinFamilyName(all)}, nil)
 	}
 	return names
+}
+
+// joinFamilyName joins words as in O'Brien and Smith-Jones.
+func joinFamilyName(words []string) string {
+	if len(words) > 1 && utf8.RuneCountInString(words[0]) == 1 {
+		return words[0] + "'" + strings.Join(words[1:], "-")
+	}
+	return strings.Join(words, "-")
+}
+
+// genderWith returns the gender that goes with one reading of the name.
+func (t searchLine) genderWith(n name) string {
+	if n.isGender {
+		return ""
+	}
+	return t.gender
 }
 
 // reading returns the parsed query for display, with n as the name.
@@ -251,7 +274,7 @@ func (t searchLine) reading(n name) (facts []web.Fact) {
 	add("first name", web.Capital(strings.Join(n.given, " ")))
 	add("family name", web.Capital(n.family))
 	add("born", strings.Join(births, " or "))
-	add("gender", t.gender)
+	add("gender", t.genderWith(n))
 	add("postcode", t.postcode)
 	add("phone", t.phone)
 	add("email", t.email)

@@ -2,6 +2,7 @@ package recordview
 
 import (
 	"net/url"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -69,6 +70,24 @@ func TestTypedLines(t *testing.T) {
 	} {
 		if got := said(parseSearchLine(line, today)); got != want && !(strings.HasSuffix(got, ".") && strings.HasPrefix(got, want)) {
 			t.Errorf("%q: %s, want %s", line, got, want)
+		}
+	}
+}
+
+func TestFamilyNamesThatReadAsSomethingElse(t *testing.T) {
+	for line, want := range map[string]url.Values{
+		"smith jones 4/4/66": {"family": {"smith-jones"}, "birthdate": {"eq1966-04-04"}},
+		"o brien 3.2.1970":   {"family": {"o'brien"}, "birthdate": {"eq1970-02-03"}},
+		"Male, Susan 9/7/75": {"family": {"male"}, "given": {"susan"}, "birthdate": {"eq1975-07-09"}},
+		"Susan Male 9/7/75":  {"family": {"male"}, "given": {"susan"}, "birthdate": {"eq1975-07-09"}},
+	} {
+		want.Set("_history", "true")
+		isWanted := func(s search) bool {
+			u, err := url.Parse(s.Target)
+			return err == nil && u.Query().Encode() == want.Encode()
+		}
+		if !slices.ContainsFunc(parseSearchLine(line, today).searches(today), isWanted) {
+			t.Errorf("%q: no search is for %s", line, want.Encode())
 		}
 	}
 }
