@@ -8,8 +8,8 @@ import (
 	"vertebra/consensus/pacing"
 )
 
-// laggardTimeout is how long an inquiry lasts after its first response. It is no longer than raft waits before its first
-// election, so a peer that has no power delays no start.
+// laggardTimeout is how long an inquiry waits for the other peers if one has responded. It is no longer than raft waits
+// before its first election, so a peer that has no power delays no start.
 const laggardTimeout = 500 * time.Millisecond
 
 // inquiry is a starting node's first contact with the peers that its directory remembers.
@@ -61,6 +61,7 @@ func (q *inquiry) await(server string) {
 // inquire starts the inquiry, and returns at its first response or its end.
 func (w *witness) inquire(ctx context.Context) {
 	q, clock := w.inquiry, w.host.Clock.Base
+	began := clock.Now()
 	w.host.Background.Run(func() { w.askPeers(w.host.Background.Ctx, q.settle) })
 	select {
 	case <-q.responded:
@@ -71,7 +72,7 @@ func (w *witness) inquire(ctx context.Context) {
 	}
 	isRunning := w.host.Background.Run(func() {
 		defer q.end()
-		pacing.SleepOn(w.host.Background.Ctx, clock, laggardTimeout)
+		pacing.SleepOn(w.host.Background.Ctx, clock, laggardTimeout-clock.Now().Sub(began))
 	})
 	if !isRunning {
 		q.end()

@@ -92,7 +92,7 @@ func (w *witness) askPeers(ctx context.Context, done func(server string)) {
 	w.mu.Lock()
 	addresses := w.addresses()
 	w.mu.Unlock()
-	ctx, cancel := context.WithTimeout(ctx, witnessTimeout+laggardTimeout)
+	ctx, cancel := context.WithTimeout(ctx, witnessTimeout)
 	defer cancel()
 	var asking sync.WaitGroup
 	for server, address := range addresses {

@@ -109,7 +109,8 @@ func (r RestoreOptions) compareIntact(
 		source.Moment, upTo = intact, intact.Cut
 		err = r.compareSlots(ctx, source, slots, states)
 	}
-	r.Later.omit("shard %d of cluster %s after %s, which cannot be read: %v", slots.Shard, cluster, archive.Stamp(upTo.Time), damage)
+	r.Later.omit("shard %d of cluster %s after %s, which cannot be read: %v",
+		slots.Shard, cluster, archive.Stamp(upTo.Time), damage)
 	if err != nil {
 		return err
 	}
