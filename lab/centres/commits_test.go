@@ -38,7 +38,7 @@ func commitsOfExamples() map[string]int {
 		"list-event-types": 0, "list-signals": 0, "read-signals": 0, "read-subscription": 0,
 		"subscribe-signals": 1, "replace-signals": 1, "unsubscribe-signals": 1, "publish-signal": 1,
 		"create-subscription": 1, "delete-subscription": 1, "publish-message": 1,
-		"check-list": 0, "add-to-list": 2, "remove-from-list": 1,
+		"check-list": 0, "add-to-list": 2, "remove-from-list": 1, "delete-list": 1,
 		// Mailboxes, with a token. The message has two chunks.
 		"handshake": 0, "lookup": 0, "search-workflow": 0, "list-inbox": 0, "count-inbox": 0, "track": 0,
 		"track-local-id": 0, "download": 0, "download-chunk": 0,
