@@ -26,21 +26,21 @@ func FindLater(
 	ctx context.Context, a *archive.Archive, m archive.Moment, isNewest bool, confirmed []string, until time.Time,
 ) (*LaterChanges, error) {
 	later := &LaterChanges{Recorded: map[string][]record.Protection{}, until: until}
-	own, end := m, m.Cut.Time
+	own := m
 	if !isNewest {
 		newest, err := later.newestOf(ctx, a, m.Backup.Cluster)
 		if err != nil {
 			return nil, err
 		}
-		if newest.Cut.Time.After(end) {
-			later.Sources, end = []LaterSource{{newest, end.Add(-maxLeaderSkew)}}, newest.Cut.Time
+		if newest.Cut.Time.After(m.Cut.Time) {
+			later.Sources = []LaterSource{{newest, m.Cut.Time.Add(-maxLeaderSkew)}}
 			own = newest
 		}
 	}
 	if err := later.findRecorded(ctx, a, own); err != nil {
 		return nil, err
 	}
-	end = later.ranUntil(own)
+	end := later.ranUntil(own)
 	candidates, err := later.candidates(ctx, a, m, confirmed)
 	if err != nil {
 		return nil, err
