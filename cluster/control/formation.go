@@ -143,6 +143,9 @@ func (s *startup) connect(
 		if err := s.openGossip(ctx, c, known || isShare, formed); err != nil {
 			return err
 		}
+		if known { // once a peer has joined, this would wait for a broadcast
+			s.peers.Gossip.SetCluster(formed.Cluster)
+		}
 		if err := s.openTransport(c); err != nil {
 			return err
 		}
@@ -164,7 +167,11 @@ func (s *startup) connect(
 		}
 	}
 	s.formed = formed
-	s.announce()
+	if known && s.peers.Gossip != nil {
+		s.peers.RefreshLiveness()
+	} else {
+		s.announce()
+	}
 	if formed.Unstarted {
 		if err := s.awaitNoSiblings(ctx); err != nil {
 			return err
