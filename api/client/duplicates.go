@@ -13,7 +13,7 @@ import (
 
 const qualityPath = "/data-quality/v1"
 
-// MatchGrade says how sure the server is that a candidate is the patient.
+// MatchGrade is the confidence that a candidate is the patient.
 type MatchGrade string
 
 // The grades of a candidate. Only GradeCertain is safe to act on without a user's decision.
@@ -23,11 +23,11 @@ const (
 	GradePossible MatchGrade = "possible"
 )
 
-// Candidate is a patient whom some details may describe.
+// Candidate is a patient that may match the submitted details.
 type Candidate struct {
 	Patient json.RawMessage
 	Grade   MatchGrade
-	// Score says how well the patient matches, up to 1.
+	// Score is the quality of the match, from 0 to 1.
 	Score float64
 }
 
@@ -54,7 +54,7 @@ func (c *Client) MatchPatient(ctx context.Context, patient []byte, opts ...Optio
 	return candidates, nil
 }
 
-// ReportDuplicate tells the back office that two NHS numbers belong to one person. The reason is one line of at most
+// ReportDuplicate reports that two NHS numbers belong to one person. The reason is one line of at most
 // 200 characters. It returns ErrConflict if the back office has found them to be two people.
 func (c *Client) ReportDuplicate(ctx context.Context, nhsNumber, other, reason string, opts ...Option) error {
 	if err := checkID(nhsNumber); err != nil {

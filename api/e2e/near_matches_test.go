@@ -110,7 +110,7 @@ func TestNearMatchesAreOfferedAndFlagged(t *testing.T) {
 		s.runChecks()
 		s.expectDuplicates(winifred.number, seconds[4:]...)
 
-		// A temporary address is a current one, and different birth orders tell twins apart.
+		// A temporary address counts as current, and birth orders distinguish twins.
 		visitor := harold.with("number", nth(40), "birth", "1944-03-16", "postcode", "M1 1AA")
 		s.load(harold.line("U", `,"multipleBirthInteger":1`, ""),
 			harold.with("number", nth(41), "gender", "female").line("U", `,"multipleBirthInteger":2`, ""),
@@ -129,7 +129,7 @@ func TestNearMatchesAreOfferedAndFlagged(t *testing.T) {
 	})
 }
 
-// A patient whom an earlier release has checked has a state and no entry in a queue.
+// A patient checked by an earlier release has a state but no queue entry.
 func TestStoredPatientsAreCheckedForNearMatches(t *testing.T) {
 	clustertest.Simulate(t, func(t *testing.T) {
 		s := newSpine(t)

@@ -62,7 +62,7 @@ func readAllergy(source *fhir.Value) Allergy {
 func statesSomething(text string) bool { return !statesAbsence(text) && !fhir.IsReviewNotice(text) }
 
 // allergyDetails returns the reactions of an allergy and its notes as texts. With numbered, each of several reactions
-// is one text, so that a reader can tell whose severity is whose.
+// is one text, so that each severity stays with its reaction.
 func allergyDetails(allergy *fhir.Value, numbered bool) (details []string) {
 	reactions := allergy.Get("reaction").List()
 	for i, reaction := range reactions {
