@@ -3,6 +3,8 @@ package requests
 import (
 	"vertebra/cluster/base"
 	"vertebra/cluster/shard"
+	"vertebra/storage/record"
+	"vertebra/storage/record/prefetch"
 )
 
 // freshness is a read's requirement together with what only this package may choose. A service that could set the scope
@@ -11,6 +13,16 @@ type freshness struct {
 	base.Freshness
 	scope    scope
 	patience shard.Patience
+	// If set, hint may narrow scopeConflicts from a view's subject to some of its records.
+	hint *prefetch.Hint
+}
+
+// onlyKeys returns the only records of its subject for which a view waits, or nil if it waits for all.
+func (f freshness) onlyKeys() []record.Key {
+	if f.scope != scopeConflicts || f.hint == nil || !f.hint.OnlyKeys {
+		return nil
+	}
+	return f.hint.Keys
 }
 
 // scope selects the pending writes for which a leased reader waits.

@@ -134,7 +134,7 @@ func appendHint(b []byte, h *prefetch.Hint) []byte {
 	for _, table := range h.Tables {
 		b = append(b, byte(table))
 	}
-	if h.Selection == nil && len(h.Links) == 0 {
+	if h.Selection == nil && len(h.Links) == 0 && !h.OnlyKeys {
 		return b
 	}
 	b = binary.AppendUvarint(b, uint64(len(h.Links)))
@@ -142,13 +142,23 @@ func appendHint(b []byte, h *prefetch.Hint) []byte {
 		b = append(b, byte(link.From), byte(link.To))
 		b = record.AppendBytes(record.AppendBytes(b, link.Member), link.Suffix)
 	}
-	if h.Selection == nil {
-		return append(b, 0)
+	var flags byte
+	if h.OnlyKeys {
+		flags |= hintOnlyKeys
 	}
-	return appendSelection(append(b, 1), h.Selection)
+	if h.Selection == nil {
+		return append(b, flags)
+	}
+	return appendSelection(append(b, flags|hintHasSelection), h.Selection)
 }
 
-// hintExtension decodes a hint's links and selection.
+// The flags that follow the links of a hint.
+const (
+	hintHasSelection byte = 1 << iota
+	hintOnlyKeys
+)
+
+// hintExtension decodes a hint's links, flags and selection.
 func (c *decoder) hintExtension(h *prefetch.Hint) {
 	for n := c.Uvarint(); n > 0 && !c.Bad; n-- {
 		link := prefetch.Link{From: record.Table(c.Byte()), To: record.Table(c.Byte())}
@@ -156,7 +166,9 @@ func (c *decoder) hintExtension(h *prefetch.Hint) {
 		link.Suffix = string(c.Bytes())
 		h.Links = append(h.Links, link)
 	}
-	if c.Byte() != 0 {
+	flags := c.Byte()
+	h.OnlyKeys = flags&hintOnlyKeys != 0
+	if flags&hintHasSelection != 0 {
 		h.Selection = c.selection()
 	}
 }

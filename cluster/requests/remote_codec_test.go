@@ -18,7 +18,7 @@ func FuzzPeerCodec(f *testing.F) {
 	selection := &record.Selection{Table: record.Pointers, Backfill: "b", Labels: [][]record.Label{{1, 2}, nil}}
 	for _, hint := range []*prefetch.Hint{
 		nil, {Keys: []record.Key{key}, Tables: []record.Table{record.Pointers}},
-		{Selection: selection}, {Links: []prefetch.Link{{From: 1, To: 2, Member: "m", Suffix: "s"}}},
+		{Keys: []record.Key{key}, OnlyKeys: true}, {Selection: selection}, {Links: []prefetch.Link{{From: 1, To: 2, Member: "m", Suffix: "s"}}},
 	} {
 		bounded := freshness{Freshness: base.Freshness{Level: base.Bounded, MaxAge: 5}}
 		req := viewRequest{bounded, key.Subject, hint, record.RequestID{1}}

@@ -11,6 +11,7 @@ import (
 	"vertebra/cluster/rpc"
 	"vertebra/cluster/shard"
 	"vertebra/cluster/shard/readtrace"
+	"vertebra/cluster/versions"
 	"vertebra/storage"
 	"vertebra/storage/record"
 	"vertebra/storage/record/prefetch"
@@ -51,6 +52,10 @@ func (r *RemoteRead) open(ctx context.Context, f freshness, request *record.Requ
 	}
 	if hint := prefetch.From(ctx); hint != nil {
 		req.hint, kind = hint, rpc.CallHintedView
+		if hint.OnlyKeys && s.Host.Places.Version() < versions.Release11 {
+			req.hint = new(*hint)
+			req.hint.OnlyKeys = false // the peer may not know the flag, and waiting for the subject covers the keys
+		}
 	}
 	began := s.Host.Clock.Base.Now()
 	resp, err := s.Host.CallAt(ctx, r.server, kind, appendViewRequest(make([]byte, 0, 96), s.ID, req))
@@ -223,7 +228,7 @@ func HandleView(ctx context.Context, s *shard.Shard, kind byte, body []byte) ([]
 	if r == nil {
 		return nil, base.ErrNoReplica
 	}
-	req.freshness.patience = shard.WaitUnlessStranded
+	req.freshness.patience, req.freshness.hint = shard.WaitUnlessStranded, req.hint
 	view, err := viewAs(ctx, r, req.freshness, req.subject)
 	if err != nil {
 		return nil, r.NoReplicaIfClosed(shard.AsNoReplica(err))

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"slices"
 	"time"
 
 	"vertebra/cluster/base"
@@ -35,6 +36,9 @@ type View struct {
 	ahead   pending.Snapshot
 	skipped subjectSet
 	guarded bool
+	// awaited are records of subject that are current even if the subject has a pending write.
+	subject record.Subject
+	awaited []record.Key
 	// If set, onRead is called with the subject of each read.
 	onRead func(record.Subject)
 	// shares allows mutations to refer to an unchanged search record instead of repeating it.
@@ -61,9 +65,18 @@ func (v *View) guard(subject record.Subject) error {
 	return nil
 }
 
+// guardKey is like guard for one record.
+func (v *View) guardKey(key record.Key) error {
+	isKey := func(awaited record.Key) bool { return awaited.Table == key.Table && awaited.Rest == key.Rest }
+	if key.Subject == v.subject && slices.ContainsFunc(v.awaited, isKey) {
+		return nil
+	}
+	return v.guard(key.Subject)
+}
+
 // Get returns a record and whether it exists.
 func (v *View) Get(key record.Key) (record.Record, bool, error) {
-	if err := v.guard(key.Subject); err != nil {
+	if err := v.guardKey(key); err != nil {
 		return record.Record{}, false, err
 	}
 	r, found, err := v.Reading.Get(key)

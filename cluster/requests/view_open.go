@@ -24,17 +24,21 @@ import (
 // the nearest. It returns ErrUnavailable if no leader is confirmed in time, and ErrStale if no replica is fresh enough.
 //
 // Under a lease, the view is current for every subject in the slot of the given one. If ctx has a [prefetch.Hint], it is
-// current only for that subject, and fails to read another that has a pending write.
+// current only for that subject, and fails to read another that has a pending write. [prefetch.Hint.OnlyKeys] narrows it
+// further.
 func (rt *Router) View(ctx context.Context, subject record.Subject, wanted base.Freshness) (*View, error) {
 	routes := rt.Routes()
 	s := routes.ShardOf(subject)
 	f := freshness{Freshness: wanted}.onRoutes(routes)
-	if prefetch.From(ctx) != nil {
+	if f.hint = prefetch.From(ctx); f.hint != nil {
 		f.scope = scopeConflicts
 	}
 	var moved time.Time
 	for {
 		view, err := rt.viewIn(ctx, s, subject, f, nil)
+		if err == nil {
+			view.subject, view.awaited = subject, f.onlyKeys()
+		}
 		if !errors.Is(err, base.ErrMoved) {
 			return view, err
 		}
@@ -112,6 +116,9 @@ func viewAs(ctx context.Context, r *shard.Replica, f freshness, subject record.S
 	age, ahead, err := r.Await(ctx, f.Freshness, f.patience, func(ahead pending.Snapshot) uint64 {
 		switch f.scope {
 		case scopeConflicts:
+			if keys := f.onlyKeys(); keys != nil {
+				return ahead.ForKeys(subject, keys)
+			}
 			return ahead.ForSubject(subject)
 		case scopeShard:
 			return ahead.ForShard()

@@ -12,6 +12,7 @@ import (
 
 	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
+	"vertebra/storage/record/prefetch"
 )
 
 // MaxInline limits the content stored in a message's own record. Larger content is stored in pieces of this size, which
@@ -192,6 +193,16 @@ func FindMessage(v record.Reader, mailbox, id string) (Message, []byte, error) {
 		return Message{}, nil, Gone(id)
 	}
 	return h.Message, h.Body, nil
+}
+
+// DownloadHint returns the hint for a view in which only FindMessage reads. That view waits for no other message, although
+// a busy mailbox always has one in flight.
+func DownloadHint(id string) *prefetch.Hint {
+	key, ok := messageKey(id)
+	if !ok {
+		return nil
+	}
+	return &prefetch.Hint{Keys: []record.Key{key}, OnlyKeys: true}
 }
 
 // FindHead returns a message's metadata to its sender, or to its recipient once it has arrived. Other mailboxes get a

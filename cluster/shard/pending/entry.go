@@ -22,7 +22,7 @@ type entry struct {
 // effects is what an entry may change. Its mutations may yet be rejected.
 type effects struct {
 	everything bool
-	mutates    bool
+	mutations  []*record.Mutation
 	subjects   []record.Subject
 	documents  []document
 }
@@ -70,7 +70,7 @@ func decode(data []byte) (all effects) {
 // add records a mutation. A write that keeps its document needs only its subject: if that document matches a query, the
 // search finds it as a hit.
 func (all *effects) add(m *record.Mutation) {
-	all.mutates = true
+	all.mutations = append(all.mutations, m)
 	all.addSubject(m.Subject) // the request's outcome is stored under it
 	for i := range m.Writes {
 		w := &m.Writes[i]
@@ -92,7 +92,7 @@ func (all *effects) addSubject(subject record.Subject) {
 
 // writesShard reports whether the entry may change any result.
 func (e *entry) writesShard() bool {
-	return !e.footprint.Whole || e.effects().everything || e.effects().mutates
+	return !e.footprint.Whole || e.effects().everything || len(e.effects().mutations) > 0
 }
 
 // writesSlot reports whether the entry may change a slot. It decodes the entry only if the footprint does not say.
@@ -112,4 +112,35 @@ func (e *entry) writesSubject(subject record.Subject, slot record.Slot) bool {
 	}
 	all := e.effects()
 	return all.everything || slices.Contains(all.subjects, subject)
+}
+
+// writesKeys reports whether the entry may change one of some records of a subject. It ignores the Subject of the keys.
+func (e *entry) writesKeys(subject record.Subject, keys []record.Key) bool {
+	all := e.effects()
+	if all.everything {
+		return true
+	}
+	for _, key := range keys {
+		key.Subject = subject
+		if slices.ContainsFunc(all.mutations, func(m *record.Mutation) bool { return mayChange(m, key) }) {
+			return true
+		}
+	}
+	return false
+}
+
+// mayChange reports whether a mutation may change a record or its history.
+func mayChange(m *record.Mutation, key record.Key) bool {
+	if len(m.Purges) > 0 && m.Subject == key.Subject {
+		return true
+	}
+	for i := range m.Writes {
+		if m.Writes[i].Key == key {
+			return true
+		}
+	}
+	// The key of an appended record is complete only when it is applied.
+	return slices.ContainsFunc(m.Appends, func(a record.Append) bool {
+		return a.Key.Subject == key.Subject && a.Key.Table == key.Table
+	})
 }

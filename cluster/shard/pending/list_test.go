@@ -95,6 +95,53 @@ func TestWhatConflicts(t *testing.T) {
 	}
 }
 
+func TestWhatConflictsWithOneKey(t *testing.T) {
+	key := record.Key{Subject: "box", Table: record.Messages, Rest: "1"}
+	mutation := func(m record.Mutation) record.Command {
+		m.Subject = key.Subject
+		return record.Command{Kind: record.KindMutation, Mutation: m}
+	}
+	write := func(subject record.Subject, table record.Table, rest string) record.Command {
+		return mutation(record.Mutation{Writes: []record.Write{{Key: record.Key{Subject: subject, Table: table, Rest: rest}}}})
+	}
+	appendTo := func(table record.Table) record.Command {
+		return mutation(record.Mutation{Appends: []record.Append{{Key: record.Key{Subject: key.Subject, Table: table}}}})
+	}
+	for _, c := range []struct {
+		name    string
+		command record.Command
+		waits   bool
+	}{
+		{"the key", write("box", record.Messages, "1"), true},
+		{"another key", write("box", record.Messages, "2"), false},
+		{"another table", write("box", record.Inboxes, "1"), false},
+		{"another subject", write("bin", record.Messages, "1"), false},
+		{"an append to its table", appendTo(record.Messages), true},
+		{"an append to another table", appendTo(record.Inboxes), false},
+		{"a purge", mutation(record.Mutation{Purges: []record.Purge{{Scope: record.PurgeSubject}}}), true},
+		{"a split", record.Command{Kind: record.KindSplit}, true},
+	} {
+		var l List
+		store(t, &l, 7, c.command)
+		index := l.Above(6).ForKeys(key.Subject, []record.Key{{Table: key.Table, Rest: key.Rest}})
+		if waits := index == 7; waits != c.waits {
+			t.Errorf("%s: the reader waits: %v", c.name, waits)
+		}
+	}
+}
+
+func TestUpToOmitsLaterEntries(t *testing.T) {
+	var l List
+	l.Cover(5)
+	store(t, &l, 6, put("ann", ""))
+	store(t, &l, 7, put("ann", ""))
+	for upTo, want := range map[uint64]uint64{4: 4, 5: 5, 6: 6, 7: 7, 8: 7} {
+		if got := l.Above(3).UpTo(upTo).ForSubject("ann"); got != want {
+			t.Errorf("up to entry %d, a reader waits for %d; want %d", upTo, got, want)
+		}
+	}
+}
+
 func TestUnreadableEntriesConflict(t *testing.T) {
 	for name, data := range map[string][]byte{"entry": {9}, "command": {1, 0, 0, 1, 1, 200}} {
 		var l List

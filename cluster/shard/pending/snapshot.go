@@ -27,6 +27,13 @@ func (s Snapshot) Above(index uint64) Snapshot {
 	return s
 }
 
+// UpTo returns the snapshot without the entries after index, for a reader that knows them to be visible nowhere.
+func (s Snapshot) UpTo(index uint64) Snapshot {
+	s.entries = s.entries[:len(s.entries)-len(above(s.entries, index))]
+	s.unknown = min(s.unknown, index)
+	return s
+}
+
 // newest returns the index of the newest entry that conflicts.
 func (s Snapshot) newest(conflicts func(*entry) bool) uint64 {
 	for _, e := range slices.Backward(s.entries) {
@@ -52,6 +59,12 @@ func (s Snapshot) ForSubject(subject record.Subject) uint64 {
 	}
 	slot := subject.Slot()
 	return s.newest(func(e *entry) bool { return e.writesSubject(subject, slot) })
+}
+
+// ForKeys is for a reader of some records of one subject. It ignores the Subject of the keys.
+func (s Snapshot) ForKeys(subject record.Subject, keys []record.Key) uint64 {
+	slot := subject.Slot()
+	return s.newest(func(e *entry) bool { return e.writesSubject(subject, slot) && e.writesKeys(subject, keys) })
 }
 
 // Beyond these limits a search waits for the whole shard. During a bulk load that is cheaper than testing every

@@ -21,6 +21,9 @@ type Hint struct {
 	Selection *record.Selection
 	// Links are records whose keys depend on the others.
 	Links []Link
+	// OnlyKeys means that a view waits only for the writes to Keys, which suits a subject that is always being written. It
+	// fails to read any other record of a subject for which a write is pending.
+	OnlyKeys bool
 	// RejectsRepeats means that a transaction function fails once its request has been applied, as it does if the
 	// request names the version to replace. The request's stored outcome is then read only after a failure.
 	RejectsRepeats bool

@@ -1,21 +1,28 @@
 package operations
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/api/services/mailboxes"
 	"vertebra/storage/record"
+	"vertebra/storage/record/prefetch"
 )
 
 // registryAge is how stale a node's copy of a registration may be.
 const registryAge = time.Second
 
-// authenticate authenticates a request, consumes its nonce and returns its mailbox.
-func (s *Server) authenticate(ctx context.Context, a mailboxes.Authorization) (mailboxes.Mailbox, error) {
+// authenticate authenticates a request, consumes its nonce and returns its mailbox. If set, meanwhile runs while the nonce
+// of a valid signature commits.
+func (s *Server) authenticate(
+	ctx context.Context, a mailboxes.Authorization, meanwhile func(context.Context) error,
+) (mailboxes.Mailbox, error) {
 	mailbox, found, err := s.Mailbox(ctx, a.Mailbox)
 	if err != nil {
 		return mailboxes.Mailbox{}, err
@@ -27,7 +34,23 @@ func (s *Server) authenticate(ctx context.Context, a mailboxes.Authorization) (m
 	if err := a.Verify(mailbox, now); err != nil {
 		return mailboxes.Mailbox{}, err
 	}
-	return mailbox, s.useNonce(ctx, a, now)
+	if meanwhile == nil {
+		return mailbox, s.useNonce(ctx, a, now)
+	}
+	var both errgroup.Group
+	both.Go(func() error { return service.RecoverPanic(func() error { return meanwhile(ctx) }) })
+	err = s.useNonce(ctx, a, now)
+	return mailbox, cmp.Or(err, both.Wait())
+}
+
+// fixPosition waits until the inbox is current, and makes the call's reads begin at that position. They are linearizable,
+// because the position was current during the request, and they need not wait for the messages that arrive later.
+func (c *call) fixPosition(ctx context.Context) error {
+	store, inbox := c.server.env.Store, mailboxes.Subject(c.Request().Arguments()[0])
+	return store.View(prefetch.With(ctx, &prefetch.Hint{}), inbox, func(r record.Reader) error {
+		c.view = store.Since(r)
+		return nil
+	})
 }
 
 // useNonce consumes a request's nonce. The transaction is repeatable, because the client's retry would get 403.

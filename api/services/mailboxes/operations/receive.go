@@ -13,6 +13,7 @@ import (
 	"vertebra/api/framework/txn"
 	"vertebra/api/services/mailboxes"
 	"vertebra/storage/record"
+	"vertebra/storage/record/prefetch"
 )
 
 // maxUnpacked limits the size to which a chunk is decompressed for a client, to contain decompression bombs. A longer
@@ -262,21 +263,26 @@ func (s *Server) open(ctx context.Context, view people.ViewFunc, mailbox, id str
 	d := &download{ctx: ctx, on: s, onProgress: func() {}}
 	ctx, cancel := context.WithTimeout(ctx, s.node.Wait)
 	defer cancel()
-	err := view(ctx, mailboxes.SubjectOf(id, mailbox), func(r record.Reader) (err error) {
+	hinted := prefetch.With(ctx, mailboxes.DownloadHint(id))
+	err := view(hinted, mailboxes.SubjectOf(id, mailbox), func(r record.Reader) (err error) {
 		d.shards = s.env.Store.Since(r)
-		if d.message, d.piece, err = mailboxes.FindMessage(r, mailbox, id); err != nil {
-			return err
-		}
-		if d.message.Content != "" {
-			d.part, err = mailboxes.FindPart(r, d.message, n)
-			d.bytes = d.part.Bytes()
-			return err
-		}
+		d.message, d.piece, err = mailboxes.FindMessage(r, mailbox, id)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	if d.message.Content == "" {
 		d.bytes = int64(len(d.piece))
 		if n != 1 {
-			return mailboxes.NoSuchMessage(id)
+			return nil, mailboxes.NoSuchMessage(id)
 		}
-		return nil
+		return d, nil
+	}
+	err = d.shards(ctx, d.message.ContentSubject(), func(r record.Reader) (err error) {
+		d.part, err = mailboxes.FindPart(r, d.message, n)
+		d.bytes = d.part.Bytes()
+		return err
 	})
 	return d, err
 }

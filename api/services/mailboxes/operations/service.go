@@ -131,6 +131,9 @@ type route struct {
 	handle func(c *call, ctx context.Context) error
 }
 
+// readsInbox reports whether the operation reads the whole inbox, and nothing else.
+func (r route) readsInbox() bool { return r.Name == "ListInbox" || r.Name == "CountInbox" }
+
 func routes() []route {
 	get, put, post, download := []string{"GET"}, []string{"PUT"}, []string{"POST"}, []string{"GET", "HEAD"}
 	return []route{
@@ -193,13 +196,14 @@ func (c *call) admit(ctx context.Context, r route) error {
 		}
 	}
 	if r.open || hasScheme(c.Request().Header("Authorization"), "NHSMESH") {
-		return c.admitSignature(ctx, r.open)
+		return c.admitSignature(ctx, r)
 	}
 	return c.admitToken(ctx, r.Writes)
 }
 
 // admitSignature authenticates a request by its signature, which an open route does not require.
-func (c *call) admitSignature(ctx context.Context, open bool) error {
+func (c *call) admitSignature(ctx context.Context, r route) error {
+	open := r.open
 	// An unknown mailbox gets the same error as a wrong password.
 	a, ok := mailboxes.ParseAuthorization(c.Request().Header("Authorization"))
 	if !ok && open {
@@ -208,7 +212,11 @@ func (c *call) admitSignature(ctx context.Context, open bool) error {
 	if !ok || !open && a.Mailbox != c.Request().Arguments()[0] {
 		return mailboxes.Forbidden()
 	}
-	mailbox, err := c.server.authenticate(ctx, a)
+	var meanwhile func(context.Context) error
+	if r.readsInbox() {
+		meanwhile = c.fixPosition // a busy inbox always has a write to wait for
+	}
+	mailbox, err := c.server.authenticate(ctx, a, meanwhile)
 	var refused *mailboxes.Issue
 	if open && errors.As(err, &refused) {
 		return nil
