@@ -52,7 +52,7 @@ func TestWritesDoNotWaitForADecliningNode(t *testing.T) {
 		expectStatus(true)
 
 		f.reader.DeclineLeases(false)
-		f.expectWrites(ann, 40, 60, 80)
+		f.expectWrites(ann, 40, 60, 60)
 		expectStatus(false)
 		f.waits("a leased read", false, read)
 
@@ -60,9 +60,9 @@ func TestWritesDoNotWaitForADecliningNode(t *testing.T) {
 		f.waits("the first read after declining", true, read)
 		f.expectWrites(ann, 20, 40, 60)
 
-		// A leader that declines still waits for the lease that it has granted in dc2.
+		// A leader that declines still waits for the lease that it has granted in dc2, except for a write from there.
 		pinLeader(t, f.nodes, 1, "n3")
-		f.expectWrites(ann, 110, 140, 70)
+		f.expectWrites(ann, 110, 110, 70)
 		f.waits("a read at the leader", true, read)
 		f.waits("a read at its follower", false, func() { Get(t, f.nodes[1], ann, cluster.Freshness{}) })
 	})

@@ -35,13 +35,7 @@ func newForwardedQueue(host *shard.Host, c *Config) *admission.Queue {
 	})
 }
 
-// isForwardedWrite reports whether handleForwarded serves a kind of call.
-func isForwardedWrite(kind byte) bool {
-	kind &^= rpc.Timed
-	return kind == rpc.CallPropose || kind == rpc.CallProposeAll
-}
-
-// handleForwarded handles CallPropose and CallProposeAll. The control group's writes never wait in the queue, so
+// handleForwarded handles the calls that forward proposals. The control group's writes never wait in the queue, so
 // only its own queue of proposals limits them.
 func (p *peerServer) handleForwarded(
 	ctx context.Context, s *shard.Shard, from transport.Peer, kind byte, body []byte,

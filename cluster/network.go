@@ -33,7 +33,7 @@ func (p *peerServer) configureTransport(c *transport.Config) {
 	c.OnVisible = p.onVisible
 	c.OnCall = p.handle
 	c.OnStream = p.serveStream
-	c.QueuesCalls = isForwardedWrite
+	c.QueuesCalls = rpc.IsProposal
 	cores := max(2, p.host.Workers.Scheduler.Cores())
 	c.Limits = transport.Limits{
 		CallBytes: rpc.MaxCallBytes, Calls: callsPerCore * cores, QueueFrames: framesPerCore * cores,

@@ -133,8 +133,10 @@ func (p *peerServer) dispatch(ctx context.Context, from transport.Peer, kind byt
 		return rpc.EncodeResponse(nil, p.handlers.ready(ctx))
 	case rpc.CallProve:
 		return s.HandleProve(ctx)
-	case rpc.CallPropose, rpc.CallProposeAll:
+	case rpc.CallPropose, rpc.CallProposeAll, rpc.CallProposeNear:
 		return p.handleForwarded(ctx, s, from, kind, body)
+	case rpc.CallShown:
+		return s.HandleShown(ctx, body)
 	case rpc.CallTurn:
 		if s.LocalLeader() == nil {
 			return s.NotLeaderResponse(), nil

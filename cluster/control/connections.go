@@ -156,7 +156,7 @@ func failoverOf(kind byte) func() bool {
 	case rpc.CallProve, rpc.CallVisible, rpc.CallTurn, rpc.CallView, rpc.CallHintedView, rpc.CallRead,
 		rpc.CallSearch:
 		return anywhere
-	case rpc.CallPropose, rpc.CallProposeAll: // at a relay, whose caller finds the next leader
+	case rpc.CallPropose, rpc.CallProposeAll, rpc.CallProposeNear: // at a relay, whose caller finds the next leader
 		return anywhere
 	}
 	return nil

@@ -151,7 +151,7 @@ func (p *planner) reconcile(ctx context.Context) (busy bool, err error) {
 		return true, p.storeFirst(ctx)
 	}
 	nodes := p.poller.nodes()
-	groups, gathered, reports := p.poller.gatherGroups(ctx, nodes)
+	groups, gathered, _ := p.poller.gatherGroups(ctx, nodes)
 	p.recordPolls(nodes)
 	if err := p.storeLiveness(ctx); err != nil {
 		return false, err
@@ -191,7 +191,7 @@ func (p *planner) reconcile(ctx context.Context) (busy bool, err error) {
 	led := len(groups)
 	groups = slices.DeleteFunc(groups, p.hasSuspect) // skip them until the next regular round
 	awaitSteps := p.startSteps(ctx, now, groups, nodes)
-	handOverErr := p.handOver(ctx, now, groups, nodes, reports.health)
+	handOverErr := p.handOver(ctx, now, groups, nodes)
 	err = errors.Join(awaitSteps(), handOverErr)
 	return len(groups) == led && (changed || len(now.Moves)+len(now.Splits)+len(now.Merges) > 0), err
 }
@@ -260,18 +260,16 @@ func (p *planner) storeLiveness(ctx context.Context) error {
 	return nil
 }
 
-// handOver transfers the leadership of each group to its preferred node, and returns the first error. health holds the
-// nodes' reports, by ID.
+// handOver transfers the leadership of each group to its preferred node, and returns the first error.
 func (p *planner) handOver(
 	ctx context.Context, now placement.Placement, groups []placement.Group, nodes []placement.Node,
-	health map[string]*placement.Health,
 ) error {
 	var transfers errgroup.Group
 	transfers.SetLimit(maxHandOvers)
 	for _, g := range groups {
 		id := base.ShardID(g.Shard)
 		to, wanted := now.HandOver(g, nodes)
-		wanted = wanted && slices.Contains(g.CaughtUp, to) && !health[to.Node].LacksLinkIn(g, nodes)
+		wanted = wanted && slices.Contains(g.CaughtUp, to)
 		_, moving := now.MoveOf(g.Shard)
 		if !wanted || moving || p.now().Sub(p.handedOver[id]) < handOverEvery || ctx.Err() != nil {
 			continue

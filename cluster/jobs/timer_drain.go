@@ -105,6 +105,10 @@ func (c *workCounter) endDrain() uint64 {
 
 // drainTimers waits for all local timers due by to, including newly set ones but excluding those that keep failing.
 func (j *jobs) drainTimers(ctx context.Context, to int64) (ran bool, err error) {
+	// An acknowledged write may have set a timer that only another member shows so far.
+	if _, err := j.Replica.ConfirmLeadership(ctx); err != nil {
+		return false, err
+	}
 	before := j.timers.fired.drained.Load()
 	err = j.timers.drains.Wait(ctx, j.Replica.Ctx, to, j.timers.wake)
 	return j.timers.fired.endDrain() != before, err

@@ -106,18 +106,6 @@ func (g *Geography) isWide() bool {
 	return false
 }
 
-// writersTrip returns the mean round trip to a data centre, over the writers whose distance is known.
-func (g *Geography) writersTrip(to string) time.Duration {
-	var sum, count float64
-	for _, from := range g.centres {
-		if trip, known := g.roundTrip(from, to); known {
-			sum += g.writes[from] * float64(trip)
-			count += g.writes[from]
-		}
-	}
-	return time.Duration(sum / max(count, 1))
-}
-
 // cheapVoters returns the eligible voters from which a shard's writes are nearly as fast as possible. Voters are indexes
 // into d.nodes.
 //
@@ -131,12 +119,11 @@ func (d *draft) cheapVoters(p Placement, s Shard, eligible []int) []int {
 	preferred, replicas := p.Leader(s.ID), p.ReplicasOf(s.ID)
 	costs := make([]time.Duration, len(eligible))
 	for k, i := range eligible {
-		centre := d.nodes[i].DataCentre
-		wait, known := d.replicationTrip(s, replicas, centre)
+		cost, known := d.writeCost(s, replicas, d.nodes[i].DataCentre)
 		if !known || g.partial {
 			return d.inCentreOf(preferred, eligible)
 		}
-		costs[k] = g.writersTrip(centre) + wait
+		costs[k] = cost
 	}
 	least := slices.Min(costs)
 	margin := max(time.Duration(cheapMargin*float64(least)), cheapSlack)
@@ -153,16 +140,34 @@ func (d *draft) cheapVoters(p Placement, s Shard, eligible []int) []int {
 	return cheap
 }
 
-// replicationTrip returns the round trip for which a leader in a data centre waits, or false if it is unknown. It waits
-// for a majority of the voters, and for every replica that may hold a read lease. The control group is seldom written,
-// so only its majority counts.
+// writeCost returns the mean time of a write if a shard's leader is in a data centre, or false if it is unknown. It leaves
+// out the writers at an unknown distance.
+func (d *draft) writeCost(s Shard, replicas []Replica, leader string) (time.Duration, bool) {
+	g := d.settings.Geography
+	var sum, count float64
+	for _, writer := range g.centres {
+		wait, known := d.replicationTrip(s, replicas, leader, writer)
+		if !known {
+			return 0, false
+		}
+		if trip, known := g.roundTrip(writer, leader); known {
+			sum += g.writes[writer] * float64(trip+wait)
+			count += g.writes[writer]
+		}
+	}
+	return time.Duration(sum / max(count, 1)), count > 0
+}
+
+// replicationTrip returns the round trip for which a leader in the data centre from waits, or false if it is unknown. It
+// waits for a majority of the voters, and for every replica that may hold a read lease, except one in the writer's data
+// centre. The control group is seldom written, so only its majority counts.
 //
 // A replica that is too far for the leader's promise either delays every write, or has no lease and asks the leader for
 // every read. The result includes the round trip of each such replica.
-func (d *draft) replicationTrip(s Shard, replicas []Replica, from string) (time.Duration, bool) {
+func (d *draft) replicationTrip(s Shard, replicas []Replica, from, writer string) (time.Duration, bool) {
 	var voterTrips []time.Duration
 	var farthestHolder, remoteReads time.Duration
-	voters := 0
+	voters, released := 0, false
 	for _, r := range replicas {
 		if r.Role == Voter {
 			voters++
@@ -181,6 +186,8 @@ func (d *draft) replicationTrip(s Shard, replicas []Replica, from string) (time.
 		switch leaseRange := d.settings.Geography.leaseRange; {
 		case mayHold && leaseRange > 0 && trip > leaseRange:
 			remoteReads += trip
+		case mayHold && !released && d.centre(r.Server) == writer:
+			released = true
 		case mayHold:
 			farthestHolder = max(farthestHolder, trip)
 		}

@@ -15,7 +15,7 @@ import (
 // roundTrips holds round trips in milliseconds, by the names of two data centres in order.
 type roundTrips map[string]float64
 
-// unequalTrips has one-way delays of 10, 20 and 35 ms. With equal writers a write costs 60, 100 and 107 ms.
+// unequalTrips has one-way delays of 10, 20 and 35 ms. With equal writers a write costs 53, 83 and 97 ms.
 func unequalTrips() roundTrips { return roundTrips{"ab": 20, "ac": 40, "bc": 70} }
 
 // localities returns the reports of the nodes that are up. The first of them has received all the writes.
@@ -73,11 +73,12 @@ func TestLeadersGoWhereWritesAreFastest(t *testing.T) {
 		{"idle", unequalTrips(), nil, "a", "a"},
 		{"equal writers", unequalTrips(), writes{"a": 1e4, "b": 1e4, "c": 1e4}, "a", "a"},
 		{"a few writes in c", unequalTrips(), writes{"c": 20}, "a", "a"},
-		{"writers in c, which is 12% cheaper than a", unequalTrips(), writes{"c": 1e6}, "ac", "ac"},
+		{"writers in c, which costs 17% more than a", unequalTrips(), writes{"c": 1e6}, "ac", "a"},
+		{"writers in c, which is 12% cheaper than a", roundTrips{"ab": 40, "ac": 40, "bc": 70}, writes{"c": 1e6}, "ac", "ac"},
 		{"writers in b, which costs 17% more than a", unequalTrips(), writes{"b": 1e6}, "ab", "a"},
-		{"the others cost 27% more", roundTrips{"ab": 40, "ac": 40, "bc": 53.5}, nil, "abc", "a"},
-		{"the others cost 32% more", roundTrips{"ab": 40, "ac": 40, "bc": 56}, nil, "a", "a"},
-		{"the others cost 14% more", roundTrips{"ab": 40, "ac": 40, "bc": 47}, nil, "abc", "abc"},
+		{"the others cost 27% more", roundTrips{"ab": 40, "ac": 40, "bc": 58}, nil, "abc", "a"},
+		{"the others cost 32% more", roundTrips{"ab": 40, "ac": 40, "bc": 61.3}, nil, "a", "a"},
+		{"the others cost 14% more", roundTrips{"ab": 40, "ac": 40, "bc": 49.3}, nil, "abc", "abc"},
 		{"b is in the middle", roundTrips{"ab": 20, "ac": 70, "bc": 40}, nil, "b", "b"},
 		{"equal distances", roundTrips{"ab": 40, "ac": 40, "bc": 40}, nil, "abc", "abc"},
 		{"equal distances and writers in b", roundTrips{"ab": 40, "ac": 40, "bc": 40}, writes{"b": 1e4}, "b", "b"},

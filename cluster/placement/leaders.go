@@ -152,19 +152,6 @@ func findLeaderChain(from int, near [][]int, chosen, led []int) (way map[int]int
 	return nil, 0
 }
 
-// LacksLinkIn reports whether the node's link to a running replica of g is down, so that the replica could not follow
-// it. Each end of a cut link sets Load.Slow only seconds later, and one may do so before the other. h may be nil.
-func (h *Health) LacksLinkIn(g Group, nodes []Node) bool {
-	if h == nil {
-		return false
-	}
-	v := viewGroup(g, nodes)
-	return slices.ContainsFunc(g.Servers, func(r Replica) bool {
-		link, tried := h.Links[r.Server]
-		return tried && link.State != LinkUp && v.live[r.Server]
-	})
-}
-
 // HandOver returns the server to which g should transfer leadership: the preferred node, if it is a live, eligible
 // voter and is not already the leader.
 func (p Placement) HandOver(g Group, nodes []Node) (Server, bool) {

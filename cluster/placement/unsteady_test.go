@@ -23,12 +23,12 @@ func TestLeadersAvoidUnsteadyNodes(t *testing.T) {
 		verdicts, leading, note string
 		pinned                  bool
 	}{
-		"the leader":                   {verdicts: "10 20", leading: "bc", note: "(a) is unsteady, as seen from"},
+		"the leader":                   {verdicts: "10 20", leading: "b", note: "(a) is unsteady, as seen from"},
 		"a follower that blames back":  {verdicts: "02 12 20", leading: "a", note: "(c) is unsteady, as seen from"},
 		"a link":                       {verdicts: "01 10", leading: "c", note: "(a) has an unsteady link to"},
 		"a link between the followers": {verdicts: "12 21", leading: "a", note: "(b) has an unsteady link to"},
 		"every node":                   {verdicts: "01 12 20", leading: "a"},
-		"a pinned leader":              {verdicts: "10 20", leading: "abc", pinned: true},
+		"a pinned leader":              {verdicts: "10 20", leading: "ab", pinned: true},
 	} {
 		w := newWorld(t, newNodes("a", "b", "c"), newShards(8), Settings{})
 		w.measure(unequalTrips(), nil)

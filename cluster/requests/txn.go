@@ -77,7 +77,7 @@ var errUnconfirmed = fmt.Errorf("%w: its view may be stale", ErrRetryTxn)
 //  3. If the request has a stored outcome, return it.
 //  4. Run the function, which returns a mutation or an error.
 //  5. Propose the mutation to the leader. Its preconditions are checked when it is applied.
-//  6. Wait until the mutation is visible on the leader.
+//  6. Wait until the mutation is visible on the leader, or on a member in this data centre.
 //
 // An error from the function is returned only if the view was current. The leader establishes that by confirming its
 // term after step 4. Another node repeats steps 2 to 4 on a linearizable view, which under a lease needs no message

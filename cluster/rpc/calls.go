@@ -68,10 +68,20 @@ const (
 	CallTables byte = 50
 	// CallStamp shows a peer how far the caller's data directory has come; see package stamps.
 	CallStamp byte = 51
+	// CallProposeNear is like CallProposeAll, but names a member to which the leader may release the commands.
+	CallProposeNear byte = 52
+	// CallShown waits briefly until a replica shows a log index.
+	CallShown byte = 53
 )
 
 // MaxCallBytes limits an RPC message. It fits the largest record with its metadata.
 const MaxCallBytes = 2 << 20
+
+// IsProposal reports whether a kind of RPC, timed or not, takes commands to a leader.
+func IsProposal(kind byte) bool {
+	kind &^= Timed
+	return kind == CallPropose || kind == CallProposeAll || kind == CallProposeNear
+}
 
 // CallName returns the name of an RPC kind.
 func CallName(kind byte) string {
@@ -88,8 +98,10 @@ func CallName(kind byte) string {
 		return "stamp"
 	case CallCopy:
 		return "copy"
-	case CallPropose:
+	case CallPropose, CallProposeNear:
 		return "propose"
+	case CallShown:
+		return "shown"
 	case CallSettle:
 		return "settle"
 	case CallVisible:

@@ -26,7 +26,7 @@ func TimeCall(
 		return send(kind)
 	}
 	defer wait.EndFor(server)
-	proposes := kind == CallPropose || kind == CallProposeAll
+	proposes := IsProposal(kind)
 	reads := kind == CallView || kind == CallHintedView || kind == CallRead || kind == CallSearch
 	if proposes || reads {
 		kind |= Timed

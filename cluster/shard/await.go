@@ -141,11 +141,11 @@ func (r *Replica) LazyView(ctx context.Context) (*storage.View, base.LogPosition
 // FirstView is like LazyView, for a transaction's first attempt. The returned function confirms afterwards that the state
 // was current.
 func (r *Replica) FirstView(ctx context.Context) (*storage.View, base.LogPosition, func(context.Context) bool, error) {
-	term, marker, leading := r.Tenure()
+	tenure := tenureOf(r)
 	state, place, err := r.LazyView(ctx)
-	// A term is established just before the visible index reaches its marker. A view from that gap may lack writes that
-	// the previous leader acknowledged.
-	leading = leading && err == nil && place.Index >= marker
+	// A view below the marker may lack writes that the previous leader acknowledged, and one below the released index
+	// writes that another member shows.
+	leading := err == nil && tenure.IsCurrent(place.Index)
 	return state, place, func(ctx context.Context) bool {
 		if !leading {
 			return false
@@ -153,7 +153,7 @@ func (r *Replica) FirstView(ctx context.Context) (*storage.View, base.LogPositio
 		// If this node still leads the same term, no other node has led since the view was opened. Confirming a later
 		// term would not show that.
 		now, err := r.ConfirmLeadership(ctx)
-		return err == nil && now == term
+		return err == nil && now == tenure.Term
 	}, err
 }
 

@@ -217,7 +217,7 @@ func (b *barrier) decide(m *barrierMember) {
 	case decision == quorum.Rejected:
 		b.finish(m, readIndex{}, cmp.Or(m.report.Verdict.Err(), errUndecided))
 	case decision == quorum.Confirmed && m.ownTerm == 0:
-		b.finish(m, followerReadIndex(r, m.report.Visible, b.began), nil)
+		b.finish(m, reportedReadIndex(r, m.report, b.began), nil)
 	case decision == quorum.Confirmed:
 		r.Group().Leadership.ObserveConfirmation(b.host.Clock.Base.Now().Sub(b.began.Own))
 		at, err := leaderReadIndex(r, m.ownTerm, b.began)

@@ -130,6 +130,8 @@ type leaderWatch struct {
 	late map[string]time.Duration
 	// succeeded holds the uptime at which each server was last seen to lose a leadership.
 	succeeded map[string]time.Duration
+	// doubtsHolder means that this check has met a shard that this node may have to hand over.
+	doubtsHolder bool
 }
 
 // incident is the silence of one leader.
@@ -148,6 +150,7 @@ type incident struct {
 }
 
 // WatchLeaders replaces the leaders that fall silent, and moves waiting requests to their successors, until ctx is done.
+// It also hands over the shards that this node leads across a cut link.
 func (t *Table) WatchLeaders(ctx context.Context) {
 	w := leaderWatch{
 		failover: &t.Host.failover, incidents: map[string]*incident{},
@@ -173,10 +176,13 @@ func (t *Table) WatchLeaders(ctx context.Context) {
 // check inspects the leader of every shard, and returns how soon another check is needed.
 func (w *leaderWatch) check(ctx context.Context, shards []*Shard) (soonest time.Duration) {
 	clear(w.late)
-	soonest = Tick
+	soonest, w.doubtsHolder = Tick, false
 	for _, s := range shards {
 		leader := s.Leader()
 		w.noteLeader(s, leader)
+		if r := s.LocalLeader(); r != nil {
+			soonest = min(soonest, w.watchHolders(ctx, r))
+		}
 		if leader == "" || leader == w.host.Server {
 			continue
 		}
@@ -274,7 +280,7 @@ func (w *leaderWatch) findLeader(s *Shard, leader string) {
 // publish updates the routes, and ends the incidents that are over. It abandons the calls to each silent server that has
 // a relay or has lost a leadership. It does not act on this node's doubt alone, because the server may only be busy.
 func (w *leaderWatch) publish() *verdict {
-	v := &verdict{deposed: w.deposed()}
+	v := &verdict{deposed: w.deposed(), urgent: w.doubtsHolder}
 	routes := w.routes.Update(w.uptime(), w.host.Peers.Others(), w.lateness)
 	for server, in := range w.incidents {
 		late := w.lateness(server)

@@ -56,6 +56,27 @@ type contactReport struct {
 	Ignored bool `json:"ignored,omitempty"`
 	// Erratic means that the server has lately been silent.
 	Erratic bool `json:"erratic,omitempty"`
+	// Unsteady means that the node would object to the server's leases.
+	Unsteady bool `json:"unsteady,omitempty"`
+	// If set, Silence is the time since the node last heard the server. A node of the previous release omits it.
+	Silence time.Duration `json:"silence,omitempty"`
+}
+
+// link returns the report as an opinion of a link.
+func (c contactReport) link() reach.Link {
+	return reach.Link{Doubted: c.Doubts || c.Ignored, Erratic: c.Erratic, Unsteady: c.Unsteady}
+}
+
+// contactWith returns this node's contact with a server.
+func (f *failover) contactWith(server string) contactReport {
+	_, connected := f.host.Peers.RoundTrip(server)
+	return contactReport{
+		Doubts:   f.doubts(server),
+		Ignored:  !connected || f.unresponsive(server) >= -reach.DoubtLead,
+		Erratic:  f.isErratic(server),
+		Unsteady: f.host.LeasePeers.IsUnsteady(raft.ServerID(server)),
+		Silence:  max(f.host.Peers.Contact(server).Silence, 1),
+	}
 }
 
 // HandleSilence handles CallSilence.
@@ -68,9 +89,7 @@ func (t *Table) HandleSilence(body []byte) ([]byte, error) {
 			}
 		}
 		for _, server := range req.Servers {
-			_, connected := t.Host.Peers.RoundTrip(server)
-			ignored := !connected || t.Host.failover.unresponsive(server) >= -reach.DoubtLead
-			report.Servers[server] = contactReport{t.Host.failover.doubts(server), ignored, t.Host.failover.isErratic(server)}
+			report.Servers[server] = t.Host.failover.contactWith(server)
 		}
 		return report, nil
 	})
@@ -108,14 +127,13 @@ type survey struct {
 // surveyedShard is a shard in the survey.
 type surveyedShard struct {
 	until time.Time
-	// voters are asked about leader.
-	voters []string
-	leader string
+	// voters are asked about the silent members.
+	voters, silent []string
 }
 
-// add polls a shard's voters about its leader for the next surveyTime, and returns them.
-func (v *survey) add(s *Shard, leader string) (voters []string) {
-	entry := surveyedShard{until: v.host.Clock.Base.Now().Add(surveyTime), leader: leader}
+// add polls a shard's voters about some of its members for the next surveyTime, and returns the voters.
+func (v *survey) add(s *Shard, silent ...string) (voters []string) {
+	entry := surveyedShard{until: v.host.Clock.Base.Now().Add(surveyTime), silent: silent}
 	if r := s.Running(); r != nil {
 		for _, server := range r.Group().Membership.Members().Servers {
 			if server.Suffrage == raft.Voter {
@@ -136,7 +154,7 @@ func (v *survey) add(s *Shard, leader string) (voters []string) {
 			v.host.Background.Run(func() { v.poll(voter) })
 		}
 	}
-	return entry.voters
+	return slices.Clone(entry.voters)
 }
 
 // recent returns a node's latest report, or nil if that is older than [reach.ReportLife]. The caller must not
@@ -179,7 +197,7 @@ func (v *survey) nextRequest(server string) (req silenceRequest) {
 			delete(v.shards, s)
 		} else if slices.Contains(entry.voters, server) {
 			req.Shards = append(req.Shards, s.ID)
-			req.Servers = append(req.Servers, entry.leader)
+			req.Servers = append(req.Servers, entry.silent...)
 		}
 	}
 	if len(req.Shards) == 0 {

@@ -13,15 +13,16 @@ import (
 // MaxHold is the time after which an unreleased hold expires.
 const MaxHold = 500 * time.Millisecond
 
-// hold is a leader's promise not to advance the visible index. It is guarded by gate.mu. The zero value means no
-// hold.
-type hold struct{ id, term uint64 }
+// hold is a leader's promise that no replica will show an entry beyond index. It is guarded by gate.mu. The zero value
+// means no hold.
+type hold struct{ id, term, index uint64 }
 
 // HoldVisible stops the leader's visible index from advancing until ReleaseVisible is called or MaxHold has passed. Appends, applies
 // and reads continue, but writes are not acknowledged. id must not be 0, and a new hold replaces any earlier one.
 //
-// HoldVisible returns the term and the visible index, whose entry belongs to that term. It returns ErrNotLeader unless the
-// replica is the leader and all entries of earlier terms are visible.
+// HoldVisible returns the term and the highest index that any replica may show, which is the visible or the released one.
+// That entry belongs to the term. It returns ErrNotLeader unless the replica is the leader and all entries of earlier terms
+// are visible.
 func (g *gate) HoldVisible(id uint64) (term, visible uint64, err error) {
 	r := g.replica
 	term, marker, leading := r.Tenure()
@@ -40,8 +41,8 @@ func (g *gate) HoldVisible(id uint64) (term, visible uint64, err error) {
 	}) {
 		return 0, 0, base.ErrClosed
 	}
-	g.hold = hold{id, term}
-	return term, visible, nil
+	g.hold = hold{id, term, max(visible, g.released.Load())}
+	return term, g.hold.index, nil
 }
 
 // endHold ends a hold and returns its term, or 0 if it had already ended.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"golang.org/x/sync/errgroup"
 
 	"vertebra/cluster/base"
 	"vertebra/cluster/placement"
@@ -31,7 +32,17 @@ const transferCooldown = 45 * time.Second
 
 // Transfer transfers leadership to a voter, or to [Replica.Successor] if to is empty. Requests take turns, so if an
 // operator and the planner make the same one, the second gets [base.ErrNotLeader].
-func (r *Replica) Transfer(ctx context.Context, to string) error { return r.HandOver(ctx, to, 0) }
+func (r *Replica) Transfer(ctx context.Context, to string) error {
+	return r.transfer(ctx, to, transferTerms{})
+}
+
+// transferTerms are the further conditions of a transfer.
+type transferTerms struct {
+	// If set, planned is the version of the placement from which the transfer was planned.
+	planned uint64
+	// automatic means that the transfer is only an improvement, so it must leave no member with a worse link.
+	automatic bool
+}
 
 // KeepLeadership cancels the hand-overs that were planned before a version of the placement. It first waits for one that
 // raft has begun, and returns [base.ErrNotLeader] if that has succeeded.
@@ -51,8 +62,13 @@ func (r *Replica) KeepLeadership(ctx context.Context, version uint64) error {
 }
 
 // HandOver is like [Replica.Transfer], for a transfer that was planned from a version of the placement, or 0. It returns
-// [base.ErrNotLeader] if [Replica.KeepLeadership] has cancelled it. It is the only code that starts a raft transfer.
+// [base.ErrNotLeader] if [Replica.KeepLeadership] has cancelled it.
 func (r *Replica) HandOver(ctx context.Context, to string, planned uint64) error {
+	return r.transfer(ctx, to, transferTerms{planned: planned, automatic: planned != 0})
+}
+
+// transfer is the only code that starts a raft transfer.
+func (r *Replica) transfer(ctx context.Context, to string, terms transferTerms) error {
 	g, all := r.Group(), &r.AsLeader.Transfers
 	term := g.Term()
 	if to == "" {
@@ -63,11 +79,13 @@ func (r *Replica) HandOver(ctx context.Context, to string, planned uint64) error
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	err := r.checkTarget(ctx, to)
-	if planned != 0 && r.isWorstLinked(to) {
-		err = fmt.Errorf("%w: the preferred leader has lately been silent", base.ErrStep)
+	var checks errgroup.Group // each takes a round trip
+	checks.Go(func() error { return r.checkTarget(ctx, to) })
+	if terms.automatic {
+		checks.Go(func() error { return r.checkLinks(ctx, to) })
 	}
-	cancelled := planned != 0 && planned < all.kept
+	err := checks.Wait()
+	cancelled := terms.planned != 0 && terms.planned < all.kept
 	if cancelled || !g.IsLeader() || g.Term() != term {
 		err = base.ErrNotLeader
 	}
@@ -119,12 +137,6 @@ func (r *Replica) checkTarget(ctx context.Context, to string) error {
 		return fmt.Errorf("%w: %s has not caught up", base.ErrStep, server.Node)
 	}
 	return nil
-}
-
-// isWorstLinked reports whether a server is erratic while another peer is not. The voters would soon depose it again.
-func (r *Replica) isWorstLinked(server string) bool {
-	isSteady := func(peer string) bool { return !r.Host.failover.isErratic(peer) }
-	return !isSteady(server) && slices.ContainsFunc(r.Host.Peers.Others(), isSteady)
 }
 
 func (t *transfers) May(to string, now time.Time) bool {

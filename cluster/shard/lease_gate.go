@@ -2,6 +2,7 @@ package shard
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -19,12 +20,18 @@ type gate struct {
 	replica *Replica
 	// waiting means that a follower lacks an applied entry that is not visible yet, or is being timed.
 	waiting atomic.Bool
+	// released is the newest entry that has been released to a member. It changes only under mu.
+	released atomic.Uint64
+	// hasWriters means that writers is not empty.
+	hasWriters atomic.Bool
 
 	mu        sync.Mutex
 	ledger    lease.Ledger
 	followers leasepolicy.Followers
 	// hold freezes the visible index while a cluster-wide snapshot is taken.
 	hold hold
+	// writers are the forwarded writes that wait for a release.
+	writers []*waitingWriter
 	// watched means that a review is due, and reviewed is the visible index at the last one.
 	watched  bool
 	reviewed uint64
@@ -50,8 +57,10 @@ func (g *gate) advance(term, marker, applied uint64) (visible uint64, raised, fi
 	} else {
 		g.waiting.Store(false)
 	}
-	isHeld := g.hold.term == term // releasing the hold retries
-	if isHeld || limit < marker {
+	if g.hold.term == term {
+		limit = min(limit, g.hold.index) // the end of the hold retries
+	}
+	if limit < marker {
 		return log.Visible, false, false
 	}
 	raised = r.Visible.raise(limit)
@@ -144,6 +153,7 @@ func (g *gate) review() (query holdersQuery, needed bool) {
 		return query, false
 	}
 	query = holdersQuery{Shard: r.ID, Term: term, Objections: g.followers.Objections(r.Clock.Base.Now())}
+	query.Objections = slices.DeleteFunc(query.Objections, r.spares)
 	visible := r.Visible.Load()
 	blocked := visible == g.reviewed && visible < r.feed.fed.Load()
 	g.reviewed = visible
@@ -164,6 +174,13 @@ func (g *gate) Withdraw(ctx context.Context, server raft.ServerID) {
 	if remaining > 0 {
 		pacing.SleepOn(ctx, clock, remaining)
 	}
+}
+
+// wantsLease reports whether a server has lately asked for a promise.
+func (g *gate) wantsLease(server raft.ServerID) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.followers.WantsLease(server, g.replica.Clock.Base.Now())
 }
 
 // Count returns the number of servers to which the replica has a promise, or 0 unless it leads.

@@ -39,7 +39,7 @@ func leaseLog(r *Replica) (log lease.Log) {
 
 func tenureOf(r *Replica) lease.Tenure {
 	term, marker, leading := r.Tenure()
-	return lease.Tenure{Leading: leading, Term: term, Marker: marker}
+	return lease.Tenure{Leading: leading, Term: term, Marker: marker, Released: r.AsLeader.Gate.released.Load()}
 }
 
 // IsValid reports whether the replica has a lease that it may use.
@@ -81,10 +81,16 @@ func (h *holder) check(on *reliance) (ahead pending.Snapshot, valid bool) {
 		return ahead, false
 	}
 	on.lease = lease.Earlier(on.lease, since)
-	if tenureOf(r).IsCurrent(r.Visible.Load()) {
+	tenure := tenureOf(r)
+	visible := r.Visible.Load()
+	if tenure.IsCurrent(visible) {
 		return ahead, true // no replica is ahead of the leader
 	}
-	return h.pending.Above(r.Visible.Load()), true
+	ahead = h.pending.Above(visible)
+	if tenure.ShowsMarker(visible) {
+		ahead = ahead.UpTo(tenure.Released) // the leader knows that no replica shows a later entry
+	}
+	return ahead, true
 }
 
 // awaitLogged waits until an entry in the local log is visible, and reports whether that happened in time. If not, the

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/hashicorp/raft"
+
 	"vertebra/cluster/base"
 	"vertebra/cluster/shard/readtrace"
 	"vertebra/consensus"
@@ -18,7 +20,11 @@ type Proposal struct {
 	Err     error
 }
 
-// Propose replicates a command and returns its result once it is visible on the leader.
+// needs returns the index that must be visible before the proposal's result is returned.
+func (p *Proposal) needs() uint64 { return max(p.Result.Index, p.Result.ReplayIndex) }
+
+// Propose replicates a command and returns its result once it is visible on the leader, or on a member in
+// this data centre.
 func (s *Shard) Propose(ctx context.Context, command record.Command) (record.Result, error) {
 	p := &Proposal{Command: command}
 	s.ProposeAll(ctx, []*Proposal{p}, Turn{})
@@ -37,11 +43,11 @@ func (s *Shard) ProposeAll(ctx context.Context, open []*Proposal, t Turn) {
 	}
 	err := s.AtLeader(ctx,
 		func(r *Replica) error {
-			r.proposeLocal(ctx, open, s.Host.DataCentre)
+			r.proposeLocal(ctx, open, s.Host.DataCentre, "")
 			return keepRedirected()
 		},
 		func(leader string) error {
-			s.forward(ctx, leader, open, t.at(leader))
+			s.forward(ctx, leader, open, sender{turn: t.at(leader), member: s.nearMember(leader)})
 			if open[0].Err == nil && t.Server == leader {
 				t = Turn{} // the leader released it
 			}
@@ -54,7 +60,9 @@ func (s *Shard) ProposeAll(ctx context.Context, open []*Proposal, t Turn) {
 }
 
 // proposeLocal stamps commands with the cluster time and replicates them. from is their data centre of origin.
-func (r *Replica) proposeLocal(ctx context.Context, all []*Proposal, from string) {
+//
+// It returns 0 once they are visible. If it has released them to member instead, it returns the index that member must show.
+func (r *Replica) proposeLocal(ctx context.Context, all []*Proposal, from, member string) (released uint64) {
 	ctx, hop := r.Shard.StartSpan(ctx, SpanPropose)
 	r.AsLeader.Origins.Count(from, len(all), r.Clock.Base.Now())
 	ctx, done := r.UntilStuck(ctx)
@@ -77,14 +85,22 @@ func (r *Replica) proposeLocal(ctx context.Context, all []*Proposal, from string
 	wait := beginWait(ctx, r, readtrace.Replication, "")
 	responses := r.Group().ProposeAll(ctx, entries)
 	wait.end(nil)
+	var newest uint64
 	for _, p := range all {
 		if p.Err == nil {
 			hop.Stages(responses[0].Stages)
-			p.Result, p.Err = r.awaitResult(ctx, responses[0])
+			p.Result, p.Err = r.resultOf(responses[0])
 			responses = responses[1:]
+			newest = max(newest, p.needs())
 		}
 	}
+	if r.AsLeader.Gate.awaitRelease(ctx, raft.ServerID(member), newest) {
+		released = newest
+	} else {
+		r.awaitResults(ctx, all)
+	}
 	hop.End(all[0].Err)
+	return released
 }
 
 // prepare validates, timestamps and encodes a command.
@@ -109,17 +125,25 @@ func (r *Replica) prepare(command *record.Command) (p consensus.Proposal, err er
 	return p, err
 }
 
-// awaitResult waits until a proposal is visible and returns its result.
-func (r *Replica) awaitResult(ctx context.Context, resp consensus.ProposalResult) (record.Result, error) {
+// resultOf returns the result of a proposal, which may not be visible yet.
+func (r *Replica) resultOf(resp consensus.ProposalResult) (record.Result, error) {
 	if resp.Err != nil {
 		return record.Result{}, r.redirectIfStuck(fromConsensus(resp.Err))
 	}
 	r.AsLeader.led.Add(1)
-	result := resp.Result.(record.Result)
-	if err := r.awaitVisible(ctx, max(result.Index, result.ReplayIndex), readtrace.LeaseHolders); err != nil {
-		return record.Result{}, errors.Join(base.ErrOutcomeUnknown, err)
+	return resp.Result.(record.Result), nil
+}
+
+// awaitResults waits until the results of proposals are visible. The outcome of any other is unknown.
+func (r *Replica) awaitResults(ctx context.Context, all []*Proposal) {
+	for _, p := range all {
+		if p.Err != nil {
+			continue
+		}
+		if err := r.awaitVisible(ctx, p.needs(), readtrace.LeaseHolders); err != nil {
+			p.Result, p.Err = record.Result{}, errors.Join(base.ErrOutcomeUnknown, err)
+		}
 	}
-	return result, nil
 }
 
 // checkAccepting returns an error if this leader cannot accept a command now. It rejects mutations until it has checked its

@@ -15,19 +15,28 @@ import (
 )
 
 // A CallPropose holds a turn and one command, and its response is that command's. A CallProposeAll holds a list of
-// commands, and its response is a status followed by the list of theirs.
+// commands, and its response is a status followed by the list of theirs. A CallProposeNear holds a turn and a member before
+// its list, and its response has the index that was released to that member, or 0, before its list.
+
+// sender is what a leader learns about the node that forwards proposals.
+type sender struct {
+	// If set, turn is the node's turn, which the proposal ends.
+	turn uint64
+	// If set, member is the member in the node's data centre, to which the leader may release the proposals.
+	member string
+}
 
 // maxForwardBytes limits a list of commands. It leaves room for a length, and for the header of a relayed call.
 const maxForwardBytes = rpc.MaxCallBytes - 1<<10
 
 // forward sends proposals to a remote leader, in one message if they fit, and sets their results. A command carries its
 // preconditions, so the leader needs neither the original request nor the caller's identity.
-func (s *Shard) forward(ctx context.Context, leader string, all []*Proposal, turn uint64) {
-	kind, req, count := encodeProposals(s.ID, all, turn)
+func (s *Shard) forward(ctx context.Context, leader string, all []*Proposal, from sender) {
+	kind, req, count := encodeProposals(s.ID, all, from)
 	if rest := all[count:]; len(rest) > 0 {
 		var sending sync.WaitGroup
 		defer sending.Wait()
-		sending.Go(func() { s.forward(ctx, leader, rest, 0) })
+		sending.Go(func() { s.forward(ctx, leader, rest, sender{member: from.member}) })
 	}
 	if !slices.ContainsFunc(all[:count], func(p *Proposal) bool { return p.Err == nil }) {
 		return
@@ -38,12 +47,17 @@ func (s *Shard) forward(ctx context.Context, leader string, all []*Proposal, tur
 	})
 	body, err := s.proposalStatus(resp, err)
 	list := record.Decoder{Rest: body}
+	if err == nil && kind == rpc.CallProposeNear {
+		if released := list.Uvarint(); released != 0 {
+			err = s.awaitMember(ctx, from.member, released)
+		}
+	}
 	for _, p := range all[:count] {
 		if p.Err != nil {
 			continue // it was not sent
 		}
 		p.Err = err
-		if err == nil && kind == rpc.CallProposeAll {
+		if err == nil && kind != rpc.CallPropose {
 			body, p.Err = s.proposalStatus(list.Bytes(), nil)
 		}
 		if p.Err != nil {
@@ -70,10 +84,10 @@ func (s *Shard) proposalStatus(resp []byte, err error) ([]byte, error) {
 	return resp[1:], s.ResponseError(resp)
 }
 
-// HandlePropose handles CallPropose and CallProposeAll. from is the caller's data centre.
-func (s *Shard) HandlePropose(ctx context.Context, from string, kind byte, body []byte) ([]byte, error) {
-	all, turn, err := decodeProposals(kind, body)
-	defer s.FinishTurn(turn)
+// HandlePropose handles the calls that forward proposals. centre is the caller's data centre.
+func (s *Shard) HandlePropose(ctx context.Context, centre string, kind byte, body []byte) ([]byte, error) {
+	all, from, err := decodeProposals(kind, body)
+	defer s.FinishTurn(from.turn)
 	if errors.Is(err, rpc.ErrPeerCodec) {
 		return nil, err
 	}
@@ -84,8 +98,11 @@ func (s *Shard) HandlePropose(ctx context.Context, from string, kind byte, body 
 	if r == nil {
 		return s.NotLeaderResponse(), nil
 	}
-	r.proposeLocal(ctx, all, from)
+	released := r.proposeLocal(ctx, all, centre, from.member)
 	list := []byte{byte(rpc.StatusOK)}
+	if kind == rpc.CallProposeNear {
+		list = binary.AppendUvarint(list, released)
+	}
 	for _, p := range all {
 		resp, _ := rpc.EncodeResponse(appendResult(nil, p.Result), p.Err)
 		if errors.Is(p.Err, base.ErrNotLeader) {
@@ -101,46 +118,54 @@ func (s *Shard) HandlePropose(ctx context.Context, from string, kind byte, body 
 
 // encodeProposals returns the call for the first count proposals. It omits any that it cannot encode, and sets their
 // errors.
-func encodeProposals(id base.ShardID, all []*Proposal, turn uint64) (kind byte, req []byte, count int) {
-	req = binary.AppendUvarint(nil, uint64(id))
-	if len(all) == 1 {
-		req, all[0].Err = all[0].Command.AppendBinary(binary.AppendUvarint(req, turn))
+func encodeProposals(id base.ShardID, all []*Proposal, from sender) (kind byte, req []byte, count int) {
+	kind, req = rpc.CallProposeAll, binary.AppendUvarint(nil, uint64(id))
+	switch {
+	case from.member != "":
+		kind, req = rpc.CallProposeNear, record.AppendBytes(binary.AppendUvarint(req, from.turn), from.member)
+	case len(all) == 1:
+		req, all[0].Err = all[0].Command.AppendBinary(binary.AppendUvarint(req, from.turn))
 		return rpc.CallPropose, req, 1
 	}
 	var encoded []byte
 	for i, p := range all {
 		encoded, p.Err = p.Command.AppendBinary(encoded[:0])
 		if i > 0 && len(req)+len(encoded) > maxForwardBytes {
-			return rpc.CallProposeAll, req, i
+			return kind, req, i
 		}
 		if p.Err == nil {
 			req = record.AppendBytes(req, encoded)
 		}
 	}
-	return rpc.CallProposeAll, req, len(all)
+	return kind, req, len(all)
 }
 
 // decodeProposals is the inverse of encodeProposals, for the part after the shard ID. It returns at least one proposal.
-func decodeProposals(kind byte, body []byte) (all []*Proposal, turn uint64, err error) {
+func decodeProposals(kind byte, body []byte) (all []*Proposal, from sender, err error) {
 	c := record.Decoder{Rest: body}
+	if kind != rpc.CallProposeAll {
+		from.turn = c.Uvarint()
+	}
+	if kind == rpc.CallProposeNear {
+		from.member = string(c.Bytes())
+	}
 	for len(all) == 0 || len(c.Rest) > 0 {
 		var encoded []byte
 		if kind == rpc.CallPropose {
-			turn = c.Uvarint()
 			encoded, c.Rest = c.Rest, nil
 		} else {
 			encoded = c.Bytes()
 		}
 		if c.Bad {
-			return nil, 0, rpc.ErrPeerCodec
+			return nil, sender{}, rpc.ErrPeerCodec
 		}
 		command, err := record.DecodeCommand(encoded)
 		if err != nil {
-			return nil, turn, err
+			return nil, from, err
 		}
 		all = append(all, &Proposal{Command: command})
 	}
-	return all, turn, nil
+	return all, from, nil
 }
 
 // appendResult encodes the result of a proposal.

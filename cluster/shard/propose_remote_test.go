@@ -70,7 +70,7 @@ func TestErrorsMeanTheSameAloneAndInABatch(t *testing.T) {
 		for form, all := range [][]*Proposal{newProposals(1), newProposals(1, 1), newProposals(1, 1)} {
 			row.leader.perCommand = form == 2 && row.leader.err == nil
 			s := &Shard{ID: 1, Host: &Host{Peers: row.leader}}
-			s.forward(t.Context(), "n2", all, 0)
+			s.forward(t.Context(), "n2", all, sender{})
 			for _, p := range all {
 				if !errors.Is(p.Err, row.want) || errors.Is(p.Err, base.ErrOutcomeUnknown) != (row.want == base.ErrOutcomeUnknown) {
 					t.Errorf("%+v, %d commands: got %v, want %v", row.leader, len(all), p.Err, row.want)
@@ -100,11 +100,13 @@ func TestForwardedWritesGetTheirOwnResults(t *testing.T) {
 		s := &Shard{ID: 1, Host: &Host{Peers: realLeader{shard: leader}}}
 		const large, huge = 800 << 10, rpc.MaxCallBytes
 		for _, sizes := range [][]int{{1}, {huge}, {huge, huge}, {1, huge, 1}, {large, large, large, huge, large}} {
-			all := newProposals(sizes...)
-			s.forward(t.Context(), "n1", all, 0)
-			for i, p := range all {
-				if tooLarge := sizes[i] == huge; errors.Is(p.Err, record.ErrTooLarge) != tooLarge || (p.Result.Index == 0) != tooLarge {
-					t.Errorf("command %d of %v: index %d, %v", i, sizes, p.Result.Index, p.Err)
+			for _, from := range []sender{{}, {member: "n2"}} {
+				all := newProposals(sizes...)
+				s.forward(t.Context(), "n1", all, from)
+				for i, p := range all {
+					if tooLarge := sizes[i] == huge; errors.Is(p.Err, record.ErrTooLarge) != tooLarge || (p.Result.Index == 0) != tooLarge {
+						t.Errorf("command %d of %v: index %d, %v", i, sizes, p.Result.Index, p.Err)
+					}
 				}
 			}
 		}
@@ -113,8 +115,10 @@ func TestForwardedWritesGetTheirOwnResults(t *testing.T) {
 
 func FuzzDecodeProposals(f *testing.F) {
 	for _, all := range [][]*Proposal{newProposals(1), newProposals(1, 2)} {
-		kind, req, _ := encodeProposals(1, all, 7)
-		f.Add(kind, req[1:])
+		for _, from := range []sender{{turn: 7}, {turn: 7, member: "n2"}} {
+			kind, req, _ := encodeProposals(1, all, from)
+			f.Add(kind, req[1:])
+		}
 	}
 	f.Fuzz(func(t *testing.T, kind byte, body []byte) {
 		if all, _, err := decodeProposals(kind, body); (err == nil) != (len(all) > 0) {

@@ -39,8 +39,8 @@ func (r *Replica) ReadBarrier(ctx context.Context) error {
 func (r *Replica) ConfirmLeadership(ctx context.Context) (uint64, error) {
 	if r.Lease.IsValid() {
 		tenure := tenureOf(r)
-		if tenure.IsCurrent(r.Visible.Load()) {
-			return tenure.Term, nil
+		if tenure.ShowsMarker(r.Visible.Load()) {
+			return tenure.Term, r.awaitAsLeader(ctx, tenure.Needed())
 		}
 	}
 	return r.confirmWithQuorum(ctx)

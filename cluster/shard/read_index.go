@@ -34,6 +34,14 @@ func followerReadIndex(r *Replica, visible uint64, asked lease.Instant) readInde
 	return readIndex{replica: r, index: visible, asked: asked}
 }
 
+// reportedReadIndex returns the read index for a confirmed leader's report. The replica waits for the released entries
+// too, but only a later announcement lets it show them, because another holder may still lack them.
+func reportedReadIndex(r *Replica, report VisibleReport, asked lease.Instant) readIndex {
+	at := followerReadIndex(r, report.Visible, asked)
+	at.index = max(at.index, report.Released)
+	return at
+}
+
 // tryReach reports whether the index is visible. If so, it records that the replica is fresh.
 func (at readIndex) tryReach() bool {
 	r := at.replica
@@ -63,9 +71,22 @@ func (at readIndex) wait(ctx context.Context) error {
 	if at.term == 0 {
 		return r.AwaitLog(ctx, at.index)
 	}
+	return r.awaitAsLeader(ctx, at.index)
+}
+
+// awaitAsLeader waits for a limited time until a leader shows its marker or an entry that it has released.
+func (r *Replica) awaitAsLeader(ctx context.Context, index uint64) error {
+	visible := r.Visible.Load()
+	if visible >= index {
+		return nil
+	}
+	cause := readtrace.Election
+	if tenureOf(r).ShowsMarker(visible) {
+		cause = readtrace.Conflict
+	}
 	ctx, cancel := context.WithTimeout(ctx, ConfirmTimeout)
 	defer cancel()
-	if r.awaitVisible(ctx, at.index, readtrace.Election) != nil {
+	if r.awaitVisible(ctx, index, cause) != nil {
 		return base.Retry(base.ErrUnavailable, time.Second)
 	}
 	return nil

@@ -13,6 +13,7 @@ import (
 	"vertebra/cluster/base"
 	"vertebra/cluster/shard/indexer"
 	"vertebra/cluster/shard/lease"
+	"vertebra/cluster/shard/reach"
 	"vertebra/consensus"
 	"vertebra/consensus/condlock"
 	"vertebra/consensus/pacing"
@@ -99,6 +100,8 @@ type asLeader struct {
 	Reports reports // followers' visible indexes
 	// Transfers serialises leadership transfers, and records those that failed.
 	Transfers transfers
+	// aroundCut limits the transfers that go around a cut link.
+	aroundCut reach.HandOver
 	// Origins counts recent writes by data centre, and led counts the commands committed through this replica.
 	Origins origins
 	led     atomic.Uint64
@@ -108,7 +111,7 @@ type asLeader struct {
 
 // asFollower is the state that a replica uses while it is a follower.
 type asFollower struct {
-	// announced is the highest visible index received from a leader.
+	// announced is the highest index that a leader has let this replica show. Other replicas may not show it yet.
 	announced atomic.Uint64
 	// freshAt is the latest time whose acknowledged writes are all known to be visible locally, or nil.
 	freshAt atomic.Pointer[lease.Instant]
@@ -204,6 +207,7 @@ func (r *Replica) AdvanceVisible() {
 		if first { // jobs start once all earlier terms are visible
 			r.Jobs.Wake()
 		}
+		r.AsLeader.Gate.release()
 	} else {
 		to = min(to, r.asFollower.announced.Load())
 		r.Visible.raise(to)
@@ -237,6 +241,9 @@ func (r *Replica) Announce(visible uint64) {
 
 // NotifyCommit tells raft at once that the index which a leader has announced is committed, if the log reaches it.
 func (r *Replica) NotifyCommit(from raft.ServerID, v transport.VisibleIndex) {
+	if g := r.Group(); g != nil && g.CommitIndex() >= v.PrevIndex {
+		return // a released entry is announced again when the leader shows it
+	}
 	if link := r.link.Load(); link != nil && !r.Lacks(v.PrevIndex) {
 		link.Nudge(from, v)
 	}

@@ -19,18 +19,24 @@ type VisibleReport struct {
 	// Term is the leader's term, and configuration is the log index of its raft configuration.
 	Term, configuration uint64
 	Visible             uint64
+	// Released is the newest entry that the leader has released. It is sent only if it is above Visible.
+	Released uint64
 }
+
+// withReleased is set in the status byte of an encoded report that ends with Released. Only a cluster whose version lets
+// nodes name a member has such reports.
+const withReleased byte = 1 << 7
 
 // ReportVisible returns a leader's report for a peer, whose own visible index is seen.
 func ReportVisible(r *Replica, from string, seen uint64) VisibleReport {
 	r.AsLeader.Reports.note(from, seen, r.Visible.Load(), r.Clock.Base.Now())
 	tenure := tenureOf(r)
 	visible := r.Visible.Load()
-	if !tenure.IsCurrent(visible) {
+	if !tenure.ShowsMarker(visible) {
 		return VisibleReport{Verdict: rpc.StatusNotLeader}
 	}
 	// The index of an uncommitted configuration is 0, which makes the requester use CallProve.
-	return VisibleReport{rpc.StatusOK, tenure.Term, r.Group().Membership.Configuration().Index, visible}
+	return VisibleReport{rpc.StatusOK, tenure.Term, r.Group().Membership.Configuration().Index, visible, tenure.Released}
 }
 
 // claim returns the part of the report that a quorum must confirm.
@@ -190,18 +196,28 @@ func (q *roundBatcher) send(r *round, server string) {
 
 // AppendVisibleReport appends the encoding of s to b.
 func AppendVisibleReport(b []byte, s VisibleReport) []byte {
+	status := len(b)
 	b = append(b, byte(s.Verdict))
 	b = binary.AppendUvarint(b, s.Term)
 	b = binary.AppendUvarint(b, s.configuration)
-	return binary.AppendUvarint(b, s.Visible)
+	b = binary.AppendUvarint(b, s.Visible)
+	if s.Released > s.Visible {
+		b[status] |= withReleased
+		b = binary.AppendUvarint(b, s.Released)
+	}
+	return b
 }
 
 func decodeVisibleReport(b []byte) (s VisibleReport, rest []byte, err error) {
 	if len(b) == 0 {
 		return s, nil, rpc.ErrPeerCodec
 	}
-	s.Verdict, b = rpc.Status(b[0]), b[1:]
-	for _, field := range []*uint64{&s.Term, &s.configuration, &s.Visible} {
+	fields := []*uint64{&s.Term, &s.configuration, &s.Visible, &s.Released}
+	if b[0]&withReleased == 0 {
+		fields = fields[:len(fields)-1]
+	}
+	s.Verdict, b = rpc.Status(b[0]&^withReleased), b[1:]
+	for _, field := range fields {
 		v, n := binary.Uvarint(b)
 		if n <= 0 {
 			return s, nil, rpc.ErrPeerCodec

@@ -47,7 +47,7 @@ func commitsOfExamples() map[string]int {
 }
 
 // commitTime is about the time of one commit for a client in dc3, when dc1 leads.
-const commitTime = 75 * time.Millisecond
+const commitTime = 62 * time.Millisecond
 
 // TestCommitsOfCoreOperations sends every operation of the five core services from the farthest data centre, and counts
 // the commits in its duration. It then cuts off the leaders' data centre, which must delay no service's main read.

@@ -310,7 +310,8 @@ func (d *detourCluster) detoursAround(avoided *node) (sum float64) {
 func TestACutOffNodeReadsOnlyCurrentControlTables(t *testing.T) {
 	clustertest.Simulate(t, func(t *testing.T) {
 		d := startDetours(t, centres)
-		defer d.degradeLinks(cut, func(from, to *node) bool { return from.centre != 1 && to.centre != 1 })()
+		// The leader still hears dc3, so it does not hand over.
+		defer d.degradeLinks(cut, func(from, to *node) bool { return from.centre == 0 && to.centre == 2 })()
 		writeAnother(t.Context(), d.nodes[0], 0)
 		for table, want := range map[record.Table]error{record.HealthcareServices: nil, record.PointerPermissions: cluster.ErrUnavailable} {
 			view, err := d.nodes[2].View(t.Context(), record.ControlPrefix, cluster.Freshness{Tables: []record.Table{table}})

@@ -208,20 +208,25 @@ func (c *clients) pollMailbox(n *node) {
 	c.send(n, kindPoll, req, http.StatusOK)
 }
 
-// useNewToken requests an application's token, and uses it at once on any node of the same data centre.
-func (v visit) useNewToken() {
-	_, kid := access.PublicJWK(&v.key.PublicKey)
-	form, err := access.SignTokenRequest(v.key, kid, application, baseURL+tokens.Path, time.Now())
+// newToken requests an application's token, and returns the header that presents it.
+func (c *clients) newToken(n *node, apiKey string) http.Header {
+	_, kid := access.PublicJWK(&c.key.PublicKey)
+	form, err := access.SignTokenRequest(c.key, kid, apiKey, baseURL+tokens.Path, time.Now())
 	if err != nil {
-		v.fail(kindToken, "%v", err)
-		return
+		c.fail(kindToken, "%v", err)
+		return nil
 	}
-	body := v.send(v.node(0), kindToken, call.Request{
+	body := c.send(n, kindToken, call.Request{
 		Method: http.MethodPost, Path: tokens.Path, Body: []byte(form.Encode()),
 		Header: http.Header{"Content-Type": {"application/x-www-form-urlencoded"}},
 	}, http.StatusOK)
+	return http.Header{"Authorization": {"Bearer " + gjson.GetBytes(body, "access_token").Str}}
+}
+
+// useNewToken requests an application's token, and uses it at once on any node of the same data centre.
+func (v visit) useNewToken() {
+	header := v.newToken(v.node(0), application)
 	clustertest.Pause(v.t, clientRoundTrip)
-	header := http.Header{"Authorization": {"Bearer " + gjson.GetBytes(body, "access_token").Str}}
 	req := call.Request{Method: http.MethodGet, Path: patientPath(v.patient()), Header: header}
 	v.send(v.node(0), kindFirstUse, req, http.StatusOK)
 }

@@ -117,12 +117,12 @@ func leasePlants() []plant {
 		},
 		{
 			name: "a new leader reads before its marker is visible", leases: true,
-			edits: []edit{{"cluster/shard/lease/held.go", "return t.Marker, ", "return 0, "}},
+			edits: []edit{{"cluster/shard/lease/tenure.go", "return t.Needed(), ", "return 0, "}},
 			pkg:   "./cluster/shard", test: "^TestNewLeaderServesNoReadBeforeItsMarker$",
 		},
 		{
 			name: "a new leader reports an index before its marker", leases: true,
-			edits: []edit{{"cluster/shard/lease/held.go", " && visible >= t.Marker", ""}},
+			edits: []edit{{"cluster/shard/lease/tenure.go", " && visible >= t.Marker", ""}},
 			pkg:   "./cluster/shard", test: "^TestNewLeaderServesNoReadBeforeItsMarker$",
 		},
 		{

@@ -460,5 +460,5 @@ func plants() []plant {
 			},
 			pkg: "./cluster", test: "^TestVoterWithoutStateIsBehind$",
 		},
-	}, leasePlants()...)
+	}, append(leasePlants(), releasePlants()...)...)
 }

@@ -11,6 +11,8 @@
 //  3. After storing entries, a voter tells the leader to whom it has a promise ([Promises.Holders]). It thereby excuses
 //     every other server from those entries ([Ledger.Note]). The leader counts itself likewise.
 //  4. A committed entry becomes visible when a majority has excused every server that lacks it ([Ledger.Limit]).
+//  5. If the leader waits only for the member beside a writer, it releases the entry to that member ([Ledger.LimitAt]).
+//     The member shows the entry once it has applied it, which can be before the leader shows it.
 //
 // # Proof
 //
@@ -23,6 +25,12 @@
 // the previous one is visible ([Members.IsVisible]), so the leader is at most one change ahead of what the replica has.
 // The replica's own latest change may yet be replaced by another, so until it is visible, the replica also needs a
 // majority of the earlier voters.
+//
+// A release changes only which replica is the first to learn that the condition of step 4 holds: the leader knows it of
+// every server but the member, and the member knows what it has. The guarantee therefore stands, and a follower, which
+// waits for any conflicting entry in its log, needs no further rule. But the leader can no longer assume that no replica
+// is ahead of it. It records a release before it sends it, and treats that index like its marker ([Tenure]). A later
+// leader's marker follows every released entry, because those are committed.
 //
 // Nothing here depends on who leads, so a lease survives elections. The only assumption is that no clock runs more than
 // 1.5 times as fast as that of a holder, and [Timing] keeps that true in a virtual machine. It is always safe not to

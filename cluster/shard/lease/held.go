@@ -96,24 +96,3 @@ func Earlier(a, b *Instant) *Instant {
 	}
 	return a
 }
-
-// Tenure is a replica's state of leadership.
-type Tenure struct {
-	// Leading means that the replica leads Term, and has applied the entry at Marker, which it appended in that term.
-	Leading      bool
-	Term, Marker uint64
-}
-
-// ReadIndex returns the index that must be visible before the leader serves a read without a lease, given the term
-// that a majority has confirmed. It returns false if the replica does not lead that term.
-//
-// The index is the marker, because leases can keep a new leader's visible index below that of its predecessor.
-func (t Tenure) ReadIndex(confirmed uint64) (index uint64, ok bool) {
-	return t.Marker, t.Leading && t.Term == confirmed
-}
-
-// IsCurrent reports whether the replica leads, and its visible index covers all that earlier leaders made visible.
-//
-// If t was obtained after a lease was checked, no replica was then ahead of this one: a later leader shows nothing until
-// the holder has its marker, and hence its term.
-func (t Tenure) IsCurrent(visible uint64) bool { return t.Leading && visible >= t.Marker }

@@ -105,3 +105,13 @@ func TestLeaderNeedsItsMarker(t *testing.T) {
 		t.Error("a deposed leader is current")
 	}
 }
+
+func TestLeaderNeedsWhatItHasReleased(t *testing.T) {
+	tenure := Tenure{Leading: true, Term: 3, Marker: 7, Released: 9}
+	if index, _ := tenure.ReadIndex(3); index != 9 {
+		t.Errorf("a read waits for entry %d, want the released one", index)
+	}
+	if !tenure.ShowsMarker(8) || tenure.IsCurrent(8) || !tenure.IsCurrent(9) {
+		t.Error("the leader must be current from the released entry on")
+	}
+}

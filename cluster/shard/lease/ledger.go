@@ -80,6 +80,17 @@ func (l *Ledger) Limit(applied uint64, log Log, match func(raft.ServerID) uint64
 	return limit
 }
 
+// LimitAt is like Limit, but for visibility at one member alone. That member shows only entries that it has, so its
+// acknowledgement is not needed. Every other holder still counts.
+func (l *Ledger) LimitAt(member raft.ServerID, applied uint64, log Log, match func(raft.ServerID) uint64) uint64 {
+	return l.Limit(applied, log, func(server raft.ServerID) uint64 {
+		if server == member {
+			return applied
+		}
+		return match(server)
+	})
+}
+
 // excused returns the index up to which a majority has excused a server.
 func (l *Ledger) excused(server raft.ServerID, voters []raft.ServerID) uint64 {
 	indexes := make([]uint64, 0, 8)

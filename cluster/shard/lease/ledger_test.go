@@ -60,6 +60,22 @@ func (s *script) expect(want uint64) {
 	}
 }
 
+func TestAReleaseOverlooksOneMember(t *testing.T) {
+	runScript(t, "two holders lack the entry", "abcde", func(s *script) {
+		s.ack("de", 4, "de")
+		s.ack("abc", 10, "de")
+		match := func(server raft.ServerID) uint64 { return s.matches[server] }
+		if got := s.LimitAt("d", 10, s.log, match); got != 4 {
+			s.Errorf("d may show entry %d, although e has only 4", got)
+		}
+		s.ack("e", 10, "de")
+		s.expect(4)
+		if got := s.LimitAt("d", 10, s.log, match); got != 10 {
+			s.Errorf("d may show entry %d, want 10", got)
+		}
+	})
+}
+
 func TestExcuses(t *testing.T) {
 	runScript(t, "no holder but the leader", "abc", func(s *script) {
 		s.ack("a", 10, "")

@@ -32,9 +32,9 @@ type modelNode struct {
 	promises      Promises
 	held          Held
 	// The node leads if the ledger has its term.
-	ledger  Ledger
-	marker  uint64
-	matches map[raft.ServerID]uint64
+	ledger           Ledger
+	marker, released uint64
+	matches          map[raft.ServerID]uint64
 }
 
 func (n *modelNode) last() modelEntry { return n.entries[len(n.entries)-1] }
@@ -62,6 +62,8 @@ type model struct {
 	messages []func()
 	// shown is what is visible anywhere.
 	shown []modelEntry
+	// early counts the entries that a member showed before its leader.
+	early int
 }
 
 func newModel(seed uint64) *model {
@@ -175,6 +177,26 @@ func (m *model) advance(n *modelNode) {
 	}
 }
 
+// release lets a member show the entries for which the leader waits only for that member.
+func (m *model) release(n, member *modelNode) {
+	limit := n.ledger.LimitAt(member.id, m.committed(n), n.log(), func(id raft.ServerID) uint64 { return n.matches[id] })
+	if n.visible < n.marker || limit <= n.visible {
+		return
+	}
+	n.released = max(n.released, limit)
+	released := n.entries[:limit]
+	m.send(n, member, func() {
+		if !hasPrefix(member.entries, released) {
+			return
+		}
+		member.visible = max(member.visible, limit)
+		if len(released) > len(m.shown) {
+			m.shown = released
+			m.early++
+		}
+	})
+}
+
 func (m *model) renew(n, voter *modelNode) {
 	asked := Instant{Own: m.now(n)}
 	m.send(n, voter, func() {
@@ -202,6 +224,7 @@ func (m *model) step() {
 	default:
 		m.replicate(n, other)
 		m.advance(n)
+		m.release(n, m.nodes[m.rng.IntN(len(m.nodes))])
 	}
 	if i := m.rng.IntN(len(m.messages) + 3); i < len(m.messages) {
 		deliver := m.messages[i]
@@ -212,7 +235,7 @@ func (m *model) step() {
 
 func TestHoldersHaveEveryVisibleEntry(t *testing.T) {
 	const seeds, steps = 60, 5000
-	leases, entries := 0, 0
+	leases, entries, early := 0, 0, 0
 	for seed := range uint64(seeds) {
 		m := newModel(seed)
 		for step := range steps {
@@ -225,15 +248,16 @@ func TestHoldersHaveEveryVisibleEntry(t *testing.T) {
 				if !hasPrefix(n.entries, m.shown) {
 					t.Fatalf("seed %d, step %d: %s has a lease, and lacks entry %d", seed, step, n.id, len(m.shown))
 				}
-				skipsPending := Tenure{n.leads(), n.term, n.marker}.IsCurrent(n.visible)
-				if skipsPending && n.visible < uint64(len(m.shown)) {
+				tenure := Tenure{n.leads(), n.term, n.marker, n.released}
+				if tenure.ShowsMarker(n.visible) && max(n.visible, tenure.Needed()) < uint64(len(m.shown)) {
 					t.Fatalf("seed %d, step %d: the leader %s serves a stale read", seed, step, n.id)
 				}
 			}
 		}
 		entries += len(m.shown)
+		early += m.early
 	}
-	if leases < seeds*steps/2 || entries < 20*seeds {
-		t.Errorf("%d checked leases and %d visible entries show too little", leases, entries)
+	if leases < seeds*steps/2 || entries < 20*seeds || early < seeds {
+		t.Errorf("%d checked leases, %d visible entries and %d releases show too little", leases, entries, early)
 	}
 }

@@ -59,13 +59,18 @@ func (fs *Followers) NoteHolder(server raft.ServerID, roundTrip time.Duration, n
 	return fs.isBarred(server, now)
 }
 
+// WantsLease reports whether a server has asked for a promise, or had one, within the last second.
+func (fs *Followers) WantsLease(server raft.ServerID, now time.Time) bool {
+	f := fs.byID[server]
+	return f != nil && now.Sub(f.wanted) <= time.Second
+}
+
 // Suspend objects to a server for some seconds, if it wants a lease. It returns how long its promises may still last.
 func (fs *Followers) Suspend(server raft.ServerID, now time.Time) time.Duration {
-	f := fs.byID[server]
-	if f == nil || now.Sub(f.wanted) > time.Second {
+	if !fs.WantsLease(server, now) {
 		return 0
 	}
-	f.suspendedUntil = now.Add(suspension)
+	fs.byID[server].suspendedUntil = now.Add(suspension)
 	return 3*ObjectionInterval + MaxRoundTrip/2 + lease.VoterDuration
 }
 
@@ -76,7 +81,7 @@ func (fs *Followers) IsSuspended(server raft.ServerID, now time.Time) bool {
 }
 
 func (fs *Followers) isBarred(server raft.ServerID, now time.Time) bool {
-	return fs.IsSuspended(server, now) || fs.Peers.isUnsteady(server)
+	return fs.IsSuspended(server, now) || fs.Peers.IsUnsteady(server)
 }
 
 // Measure ends the timing of acknowledged entries, and starts to time the applied entry for the followers that lack it.

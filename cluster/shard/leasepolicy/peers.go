@@ -35,7 +35,8 @@ func (p *Peers) SetUnsteady(servers []raft.ServerID) {
 	p.unsteady = servers
 }
 
-func (p *Peers) isUnsteady(server raft.ServerID) bool {
+// IsUnsteady reports whether a peer gets no lease in the shards that this node leads.
+func (p *Peers) IsUnsteady(server raft.ServerID) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return slices.Contains(p.unsteady, server)
