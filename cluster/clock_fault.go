@@ -9,14 +9,15 @@ import (
 )
 
 // describeClockFault returns the cause of a fault, and what an operator can do about it.
-func describeClockFault(fault shard.ClockFault) (cause, remedy string) {
-	if fault == shard.HostClockFails {
-		return "the clock of its virtual machine's host cannot be read",
-			"check the kernel's log and the host's clock source, and restart the node"
+func describeClockFault(m Machine, fault shard.ClockFault) (cause, remedy string) {
+	if fault == shard.PausesUnseen {
+		return "it could not notice a pause of its virtual machine", m.Remedy
 	}
-	return "it could not notice a pause of its virtual machine",
-		"restart it with access to its host's clock (ptp_kvm or ptp_vmw), " +
-			"or with --clocks-count-pauses if the machine's clocks never stop"
+	cause = "the clock outside its virtual machine cannot be read"
+	if _, err := m.Outside.Floor(); err != nil {
+		cause += " (" + err.Error() + ")"
+	}
+	return cause, m.Remedy
 }
 
 // clockNotices returns a note if the node's reads are not local because it cannot rely on its clocks.
@@ -25,7 +26,7 @@ func clockNotices(t *shard.Table) []placement.Problem {
 	if fault == shard.NoClockFault {
 		return nil
 	}
-	cause, remedy := describeClockFault(fault)
+	cause, remedy := describeClockFault(t.Host.Machine(), fault)
 	return []placement.Problem{{
 		Severity: placement.Note, Kind: placement.KindReadsNotLocal,
 		Text: "its reads are not local, because " + cause + ": " + remedy,
@@ -47,9 +48,19 @@ func logClockFaults(ctx context.Context, t *shard.Table) {
 		case shard.NoClockFault:
 			t.Host.Log.Info("the node can rely on its clocks again")
 		default:
-			cause, remedy := describeClockFault(fault)
+			cause, remedy := describeClockFault(t.Host.Machine(), fault)
 			t.Host.Log.Warn("the node's reads are not local", "cause", cause, "remedy", remedy)
 		}
 		logged = fault
 	}
+}
+
+// MarkPauses returns a mark for a request that has arrived, and will rely on look-ups with [Recent] in the control
+// group. It does not block.
+func (n *Node) MarkPauses() PauseMark { return n.table.MarkPauses() }
+
+// PausedSince reports whether a pause of the machine may have made those look-ups older than they seemed. It shares the
+// reading of the outside clock that a read has taken since the mark.
+func (n *Node) PausedSince(ctx context.Context, mark PauseMark) bool {
+	return n.table.PausedSince(ctx, mark)
 }

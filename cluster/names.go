@@ -29,6 +29,8 @@ type (
 	LogPosition = base.LogPosition
 	// Machine describes how a node can notice that its machine was paused.
 	Machine = shard.Machine
+	// PauseMark is the point from which a request relies on the node's own look-ups; see [Node.MarkPauses].
+	PauseMark = shard.PauseMark
 	// Position is the token that a client passes back to read its own writes.
 	Position = base.Position
 	// RetryError is an error with a suggested retry delay.

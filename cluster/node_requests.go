@@ -16,6 +16,9 @@ import (
 
 // View opens a view of the subject's shard that satisfies f; see [requests.Router.View].
 func (n *Node) View(ctx context.Context, subject record.Subject, f Freshness) (*View, error) {
+	if f.UnlessLeaderless {
+		return n.router.ViewUnlessLeaderless(ctx, subject, f)
+	}
 	return n.router.View(ctx, subject, f)
 }
 

@@ -12,6 +12,7 @@ import (
 	"vertebra/cluster"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/placement"
+	"vertebra/cluster/shard/outside"
 	"vertebra/storage/record"
 )
 
@@ -22,13 +23,13 @@ type hypervisor struct {
 }
 
 func (h *hypervisor) machine() cluster.Machine {
-	return cluster.Machine{Virtual: true, HostClock: func() (time.Time, error) {
+	return cluster.Machine{Virtual: true, Outside: outside.Device(func() (time.Time, error) {
 		h.readings.Add(1)
 		if h.fails.Load() {
 			return time.Time{}, errors.New("no clock")
 		}
 		return time.Now().Add(time.Duration(h.ahead.Load())), nil
-	}}
+	})}
 }
 
 // kernel gives each machine a range of marks.
@@ -103,8 +104,9 @@ func TestNoReadIsStaleAfterAPause(t *testing.T) {
 			}
 			resume()
 			c.expectNoStaleRead(c.subjects[0])
-			// The node's own look-ups do not depend on a leader.
-			Get(t, c.nodes[2], c.subjects[1], cluster.Recent(2*time.Second))
+			if meanwhile == nil { // the node's own look-ups do not depend on a leader
+				Get(t, c.nodes[2], c.subjects[1], cluster.Recent(2*time.Second))
+			}
 		})
 	}
 }
@@ -193,5 +195,85 @@ func TestReadsAreNotLocalWhileTheHostClockFails(t *testing.T) {
 		c.expectLocal("n1 n2")
 		host.fails.Store(false)
 		c.expectLocal("n1 n2 n3")
+	})
+}
+
+func TestANodeDistrustsItsLookUpsAfterAPause(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
+		var host hypervisor
+		c := startCutHolder(t, 3, onThird(host.machine()))
+		n := c.nodes[2]
+		expect := func(when string, mark cluster.PauseMark, want bool) {
+			t.Helper()
+			if got := n.PausedSince(t.Context(), mark); got != want {
+				t.Errorf("%s: paused = %v", when, got)
+			}
+		}
+		Pause(t, 3*time.Second)
+		expect("without a pause", n.MarkPauses(), false)
+
+		// A pause leaves the machine's clocks behind the host's.
+		heal := c.Isolate(2)
+		host.ahead.Add(int64(10 * time.Second))
+		expect("as the machine resumes", n.MarkPauses(), true)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+		defer cancel()
+		if view, err := n.View(ctx, record.ControlPrefix, cluster.Recent(time.Second)); err == nil {
+			view.Close()
+			t.Error("a look-up is served from before the pause")
+		}
+		heal()
+		Pause(t, 1900*time.Millisecond)
+		expect("while caches may be older than the pause", n.MarkPauses(), true)
+		Pause(t, 200*time.Millisecond)
+		expect("once they have expired", n.MarkPauses(), false)
+
+		for range 8 {
+			host.ahead.Add(int64(60 * time.Millisecond))
+			Pause(t, 125*time.Millisecond)
+		}
+		expect("after many short pauses", n.MarkPauses(), true)
+		Pause(t, 3*time.Second)
+		host.fails.Store(true)
+		expect("without the host's clock", n.MarkPauses(), true)
+	})
+}
+
+func TestANodeWithoutAnOutsideClockSuspectsAPause(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
+		c := startCutHolder(t, 3, onMachines("112"))
+		Pause(t, time.Second)
+		for i, want := range []bool{false, false, true} { // the control group cannot continue without the first machine
+			if mark := c.nodes[i].MarkPauses(); mark != (cluster.PauseMark{Suspected: want}) {
+				t.Errorf("n%d has the mark %+v", i+1, mark)
+			}
+		}
+	})
+}
+
+func TestAViewCanDoWithoutALeader(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
+		c := startCutHolder(t, 3, nil)
+		view := func() (age, took time.Duration) {
+			began := time.Now()
+			v, err := c.nodes[2].View(t.Context(), record.ControlPrefix, cluster.Freshness{UnlessLeaderless: true})
+			NoError(t, err)
+			defer v.Close()
+			return v.Age(), time.Since(began)
+		}
+		heal := c.Isolate(2)
+		Pause(t, time.Second)
+		if age, _ := view(); age != cluster.AgeUnknown {
+			t.Errorf("without a leader, the view has the age %v", age)
+		}
+		Pause(t, 3*time.Second)
+		if _, took := view(); took > 0 {
+			t.Errorf("a later view took %v", took)
+		}
+		heal()
+		Pause(t, 5*time.Second)
+		if age, _ := view(); age != 0 {
+			t.Errorf("with a leader, the view has the age %v", age)
+		}
 	})
 }

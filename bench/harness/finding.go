@@ -76,5 +76,5 @@ func clockWarnings(nodes []string) []string {
 	}
 	names := english.WordSeries(slices.Compact(slices.Sorted(slices.Values(nodes))), "and")
 	return []string{"reads at " + names + " were not local, because a node could not notice a pause of its virtual machine: " +
-		"give it its host's clock, or set --clocks-count-pauses if the machine's clocks never stop"}
+		"give it its host's clock, or set --clock-server"}
 }

@@ -27,6 +27,8 @@ type Freshness struct {
 	Position Position
 	// OwnClock measures MaxAge by the node's own clocks alone; see [Recent].
 	OwnClock bool
+	// UnlessLeaderless accepts the local replica at any age while the shard has no leader. It applies only to views.
+	UnlessLeaderless bool
 	// Local is for a reader that needs this node's own state. It then gets a remote view only if no local replica serves.
 	Local bool
 	// If set, the reader needs only these tables of the control group, and always gets a local view.
@@ -34,11 +36,19 @@ type Freshness struct {
 }
 
 // Recent returns the freshness of the node's own look-ups and jobs, which accept data up to maxAge old. The time for which
-// a hypervisor pauses the node does not count, so they stay local on every machine. A bound that a client has asked for
-// must not use it.
+// a hypervisor pauses the node counts only once the node has noticed it, so they stay local on every machine. A bound
+// that a client has asked for must not use it.
 func Recent(maxAge time.Duration) Freshness {
 	return Freshness{Level: Bounded, MaxAge: maxAge, OwnClock: true}
 }
+
+const (
+	// PauseMemory is how long a node distrusts its own look-ups after a pause. By then, all that it had read with a bound
+	// of up to this age has expired.
+	PauseMemory = 2 * time.Second
+	// LongestUnseenPause is the most by which pauses within PauseMemory can delay a node's clocks without being noticed.
+	LongestUnseenPause = 100 * time.Millisecond
+)
 
 // AgeUnknown is the age of a view whose staleness has no known bound.
 const AgeUnknown time.Duration = -1

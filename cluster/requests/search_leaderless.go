@@ -38,6 +38,11 @@ func (rt *Router) isUnavailable(ctx context.Context, s *shard.Shard) bool {
 	for n := 0; subject == "" || subject.Slot() < claim.Low || subject.Slot() > claim.High; n++ {
 		subject = record.Subject("probe/" + strconv.Itoa(n))
 	}
+	return rt.cannotRead(ctx, subject)
+}
+
+// cannotRead is like isUnavailable for the shard of a subject.
+func (rt *Router) cannotRead(ctx context.Context, subject record.Subject) bool {
 	ctx, cancel := context.WithTimeout(ctx, shard.ConfirmTimeout)
 	defer cancel()
 	view, err := rt.View(ctx, subject, base.Freshness{})

@@ -71,9 +71,9 @@ func (r *Replica) Await(
 	if !recent {
 		ahead, leased = r.Lease.check(&on)
 	}
-	hostAge, holds := r.Host.pauses.confirm(on, f.MaxAge)
+	outsideAge, holds := r.Host.pauses.confirm(ctx, on, f.MaxAge)
 	if holds && recent {
-		return base.Older(age, hostAge), ahead, nil
+		return base.Older(age, outsideAge), ahead, nil
 	}
 	if holds && leased && r.Lease.awaitLogged(ctx, patience, need(ahead)) {
 		return 0, ahead, nil
@@ -110,7 +110,8 @@ func (r *Replica) isRecent(f base.Freshness, on *reliance) (time.Duration, bool)
 		return 0, false
 	}
 	if f.OwnClock {
-		return age, true
+		age = max(age, r.Host.pauses.watch.ageAtPause(*at))
+		return age, age <= f.MaxAge
 	}
 	if !r.Host.pauses.covers(r) {
 		return 0, false

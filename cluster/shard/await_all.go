@@ -57,7 +57,7 @@ func AwaitAll(
 	}
 	if len(in) > 0 {
 		var holds bool
-		oldest, holds = in[0].Host.pauses.confirm(on, f.MaxAge)
+		oldest, holds = in[0].Host.pauses.confirm(ctx, on, f.MaxAge)
 		if !holds { // the machine was paused, which affects all its replicas
 			unconfirmed = in
 		}

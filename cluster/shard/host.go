@@ -126,7 +126,7 @@ func NewHost(ctx context.Context, c HostConfig) *Host {
 	})
 	h.rounds = roundBatcher{host: h, peers: map[string]*rounds{}}
 	h.refresher = refresher{host: h}
-	h.pauses = pauseGuard{clock: c.Clock, machine: c.Machine, timing: c.Machine.Timing()}
+	h.pauses = pauseGuard{clock: c.Clock, disk: c.Disk, machine: c.Machine, timing: c.Machine.Timing()}
 	h.voter = voter{clock: c.Clock, shards: map[base.ShardID]*shardPromises{}}
 	h.holderWatch.host = h
 	h.leaseWanted = make(chan struct{}, 1)

@@ -45,10 +45,10 @@ func tenureOf(r *Replica) lease.Tenure {
 // IsValid reports whether the replica has a lease that it may use.
 func (h *holder) IsValid() bool {
 	since, enough := h.since()
-	return enough && lease.Lasts(since, h.replica.Host.pauses.now())
+	return enough && h.replica.Host.pauses.lasts(since)
 }
 
-// SeemsValid is like IsValid, but does not read the host's clock. It is for choices on which no result depends.
+// SeemsValid is like IsValid, but does not read the outside clock. It is for choices on which no result depends.
 func (h *holder) SeemsValid() bool {
 	since, enough := h.since()
 	return enough && lease.Lasts(since, lease.Instant{Own: h.replica.Clock.Base.Now()})

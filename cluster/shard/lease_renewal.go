@@ -25,11 +25,42 @@ func (t *Table) RenewLeases(ctx context.Context) {
 				ticks++
 				t.findNeighbours(ticks%askAgainTicks == 0)
 			}
+			t.refreshByLeases(ctx)
 			t.renewLeases(false)
 		case <-h.leaseWanted:
 			t.renewLeases(true)
 		case <-ctx.Done():
 			return
+		}
+	}
+}
+
+// refreshByLeases updates the staleness bounds of the leased replicas, so that bounded reads do not depend on a leader
+// either. It reads the outside clock even if there are none, which keeps [pauseGuard.now] precise and notices pauses.
+func (t *Table) refreshByLeases(ctx context.Context) {
+	type leased struct {
+		replica *Replica
+		since   *lease.Instant
+	}
+	var current []leased
+	began := t.Host.pauses.now()
+	for _, s := range t.Shards() {
+		r := s.Running()
+		if r == nil || !r.Lease.renewing.Load() {
+			continue
+		}
+		since, enough := r.Lease.since()
+		if enough && r.Lease.pending.Above(r.Visible.Load()).IsEmpty() {
+			current = append(current, leased{r, since})
+		}
+	}
+	now := t.Host.pauses.read(ctx)
+	if began.Outside == lease.Unreadable {
+		return
+	}
+	for _, l := range current {
+		if lease.Lasts(l.since, now) {
+			l.replica.asFollower.noteFreshAt(began)
 		}
 	}
 }
@@ -55,19 +86,15 @@ func (t *Table) renewLeases(onlyNew bool) {
 	}
 }
 
-// beginRenewal returns the voters that the replica should ask. It also updates the staleness bound of a leased replica,
-// so that bounded reads do not depend on the leader either. now must have been read before the call.
+// beginRenewal returns the voters that the replica should ask.
 func (h *holder) beginRenewal(now lease.Instant) []raft.ServerID {
 	r := h.replica
-	wants := now.Host != lease.Unreadable && h.wants(now.Own)
+	wants := now.Outside != lease.Unreadable && h.wants(now.Own)
 	h.renewing.Store(wants)
 	if !wants {
 		return nil
 	}
 	h.held.CompareAndSwap(nil, new(lease.Held)) // a sole voter needs no promise
-	if h.IsValid() && h.pending.Above(r.Visible.Load()).IsEmpty() {
-		r.asFollower.noteFreshAt(now)
-	}
 	log := leaseLog(r)
 	voters := slices.Clone(log.Members.Voters)
 	if !log.Members.IsVisible(log.Reached()) {

@@ -28,6 +28,8 @@ type machine struct {
 	hostClock hostClock
 	faultLock chan struct{} // a lock, held by the active fault
 	settings
+	// clockServers take the place of hostClock if the plan gives the machine some.
+	clockServers clockServers
 	// joins keeps the node from bootstrapping a cluster.
 	joins bool
 

@@ -8,6 +8,7 @@ import (
 
 	"vertebra/cluster"
 	"vertebra/cluster/shard/lease"
+	"vertebra/cluster/shard/outside"
 )
 
 // hostClock is the clock of a virtual machine's host. It keeps running while the machine is paused.
@@ -27,11 +28,13 @@ func (c *hostClock) read() (time.Time, error) {
 func (m *machine) describe() cluster.Machine {
 	s := m.world.plan.Shape
 	described := cluster.Machine{Virtual: s.Virtual}
-	if s.Virtual && !slices.Contains(s.WithoutHostClock, m.number) {
-		described.HostClock = func() (time.Time, error) {
+	if m.hasClockServers() {
+		described.Outside = m.clockServers.connect(m.clock.Peek)
+	} else if s.Virtual && !slices.Contains(s.WithoutHostClock, m.number) {
+		described.Outside = outside.Device(func() (time.Time, error) {
 			defer m.clock.Now() // the goroutine may stall after this reading too
 			return m.hostClock.read()
-		}
+		})
 	}
 	return described
 }
@@ -39,12 +42,15 @@ func (m *machine) describe() cluster.Machine {
 // instant reads all of the machine's clocks without yielding.
 func (m *machine) instant() lease.Instant {
 	now := lease.Instant{Own: m.clock.Peek()}
-	if m.describe().HostClock == nil {
+	if m.hasClockServers() {
+		return m.clockServers.instant(now.Own)
+	}
+	if m.describe().Outside == nil {
 		return now
 	}
-	now.Host = lease.Unreadable
+	now.Outside = lease.Unreadable
 	if host, err := m.hostClock.read(); err == nil {
-		now.Host = time.Duration(host.UnixNano())
+		now.Outside = time.Duration(host.UnixNano())
 	}
 	return now
 }
@@ -74,7 +80,8 @@ func (b injection) pause(meanwhile func()) bool {
 	b.w.noteSkew(b.Lasts+corrected, -b.Lasts)
 	resume := b.m.clock.Stop()
 	thaw := b.freeze()
-	b.hold(meanwhile, resume, thaw)
+	release := b.m.clockServers.hold()
+	b.hold(meanwhile, resume, thaw, release)
 	b.w.sleep(corrected)
 	b.m.clock.Shift(b.Lasts)
 	return true
@@ -102,4 +109,5 @@ func (p *plan) addPauses() {
 		next.After = upTo(d, 5*time.Second).Round(time.Millisecond)
 		p.Faults = slices.Insert(p.Faults, i, pause)
 	}
+	p.addClockServers()
 }

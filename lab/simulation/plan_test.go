@@ -43,6 +43,8 @@ type shape struct {
 	// Virtual gives the machines hypervisors. Each can read its host's clock, unless WithoutHostClock has its number.
 	Virtual          bool  `json:",omitempty"`
 	WithoutHostClock []int `json:",omitempty"`
+	// WithClockServers lists the machines that read NTP servers instead.
+	WithClockServers []int `json:",omitempty"`
 	// Reverts adds the check that no access is audited twice.
 	Reverts bool `json:",omitempty"`
 	settings

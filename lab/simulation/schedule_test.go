@@ -38,7 +38,7 @@ const (
 
 // faultKinds returns every kind of fault, except auditFaults.
 func faultKinds() []faultKind {
-	return slices.Concat(drawnKinds(), dirtyLinkFaults(), pauseFaults(), revertFaults())
+	return slices.Concat(drawnKinds(), dirtyLinkFaults(), pauseFaults(), clockServerFaults(), revertFaults())
 }
 
 // drawnKinds returns the kinds from which a plan's first faults are drawn. Adding one would change every seed's plan.

@@ -31,6 +31,9 @@ type Cluster struct {
 	Stale      time.Duration
 	Behind     uint64
 	Leaderless bool
+	// Mark is what MarkPauses returns, and Paused what PausedSince returns for a mark that is watched.
+	Mark   cluster.PauseMark
+	Paused bool
 	// If set, Version is the cluster version. The default is the newest.
 	Version int
 	// If set, Before is called with the name of each method, and can make it fail.
@@ -75,6 +78,14 @@ func (c *Cluster) Defer(task func(context.Context)) {
 
 // Now implements backend.Cluster.
 func (c *Cluster) Now() time.Time { return c.Time }
+
+// MarkPauses implements backend.Cluster.
+func (c *Cluster) MarkPauses() cluster.PauseMark { return c.Mark }
+
+// PausedSince implements backend.Cluster.
+func (c *Cluster) PausedSince(_ context.Context, mark cluster.PauseMark) bool {
+	return mark.Suspected || mark.Watched && c.Paused
+}
 
 // Shard implements backend.Cluster.
 func (c *Cluster) Shard(record.Subject) cluster.ShardID { return 1 }
@@ -162,7 +173,7 @@ func (c *Cluster) choose(shelf *recordtest.FakeShard, f cluster.Freshness) (at u
 	switch {
 	case reached && f.Level == cluster.Bounded && c.Stale <= f.MaxAge:
 		return at, c.Stale, nil
-	case reached && f.Level == cluster.Positioned:
+	case reached && f.Level == cluster.Positioned, c.Leaderless && f.UnlessLeaderless:
 		return at, cluster.AgeUnknown, nil
 	case c.Leaderless:
 		return 0, 0, &cluster.RetryError{Err: cluster.ErrUnavailable, After: time.Second}

@@ -38,6 +38,10 @@ type Cluster interface {
 	ControlRecords(ctx context.Context, table record.Table) ([]record.Record, error)
 	// Defer runs a short task that a response need not wait for; see [cluster.Node.Defer].
 	Defer(task func(context.Context))
+	// MarkPauses and PausedSince find out whether a pause of the machine has made the look-ups of a request older than
+	// they seem; see [cluster.Node.MarkPauses].
+	MarkPauses() cluster.PauseMark
+	PausedSince(ctx context.Context, mark cluster.PauseMark) bool
 	// Now returns the cluster's time, which records and timers use.
 	Now() time.Time
 	// Backfilled reports whether a backfill has finished in every shard.

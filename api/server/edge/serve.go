@@ -73,7 +73,7 @@ func (s *serviceHost) Serve(ctx context.Context, o service.Operation, handle fun
 	}
 	defer in.leave()
 	ctx = in.place.Context(ctx)
-	if err := s.admit(ctx, c, o); err != nil {
+	if err := s.admit(c.postponingPauses(ctx), c, o); err != nil {
 		return refuse(err)
 	}
 	e.credentials.remember(c.Exchange, &c.caller)
@@ -84,6 +84,13 @@ func (s *serviceHost) Serve(ctx context.Context, o service.Operation, handle fun
 		return refuse(unreadable)
 	}
 	resp, err := handle(ctx, c)
+	again, rejection := s.admitAfterPause(ctx, c, o)
+	if rejection != nil {
+		return refuse(rejection)
+	}
+	if again {
+		resp, err = handle(ctx, c)
+	}
 	if err != nil && o.Body != nil {
 		resp, err = s.reconsider(ctx, c, o, handle, err)
 	}

@@ -79,6 +79,12 @@ func (memoryCluster) Outbox() backend.Outbox { return nil }
 // Scheduler implements backend.Cluster.
 func (memoryCluster) Scheduler() *background.Scheduler { return nil }
 
+// MarkPauses implements backend.Cluster.
+func (memoryCluster) MarkPauses() cluster.PauseMark { return cluster.PauseMark{} }
+
+// PausedSince implements backend.Cluster.
+func (memoryCluster) PausedSince(context.Context, cluster.PauseMark) bool { return false }
+
 // Supports implements backend.Topology.
 func (memoryCluster) Supports(int) bool { return true }
 

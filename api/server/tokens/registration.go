@@ -24,22 +24,30 @@ type cachedRegistration struct {
 // registrationName names a registration. One of its fields is set.
 type registrationName struct{ application, issuer string }
 
+// registrations maps the name of a registered application or identity provider to its *cachedRegistration.
+type registrations struct{ applications, issuers sync.Map }
+
 // withinRegistration returns a token's caller with the rights that its application still has. It reports false if the
 // application, one of the user's identity providers, or a key that obtained the token has been removed.
 //
-// It reads the local replica at any age, so that an outage of the control group stops no application.
+// While the control group has no leader, it reads the local replica at any age, so that no application stops.
 func (s Store) withinRegistration(ctx context.Context, id string, c access.Caller, now time.Time) (access.Caller, bool, error) {
 	// The cache only ever confirms a token, because the token may be newer than it is.
-	cached := func(name registrationName) *cachedRegistration { return s.Cache.registration(name, now) }
+	stale := isStaleRead(ctx)
+	cached := func(name registrationName) *cachedRegistration { return s.Cache.registration(name, now, stale) }
 	if within, valid := limitTo(c, cached); valid && hasSameRights(c, within) {
 		return c, true, nil
 	}
 	var hasToken bool
 	var current map[registrationName]*cachedRegistration
-	tables := []record.Table{record.Applications, record.Issuers, record.Tokens}
-	local := cluster.Freshness{Level: cluster.Positioned, Tables: tables}
+	freshness := cluster.Recent(replicaAge)
+	freshness.UnlessLeaderless = true
+	if stale {
+		tables := []record.Table{record.Applications, record.Issuers, record.Tokens}
+		freshness = cluster.Freshness{Level: cluster.Positioned, Tables: tables}
+	}
 	subject := registry.ApplicationKey(c.Application).Subject
-	err := backend.WithView(ctx, s.Cluster, subject, local, func(v backend.View) (err error) {
+	err := backend.WithView(ctx, s.Cluster, subject, freshness, func(v backend.View) (err error) {
 		if _, hasToken, err = v.Get(tokenKey(id)); err != nil {
 			return err
 		}
@@ -52,7 +60,7 @@ func (s Store) withinRegistration(ctx context.Context, id string, c access.Calle
 	if !hasToken { // the replica is older than the token, so it cannot know of a later removal
 		return c, true, nil
 	}
-	s.Cache.putRegistrations(current)
+	s.Cache.putRegistrations(current, stale)
 	within, valid := limitTo(c, func(name registrationName) *cachedRegistration { return current[name] })
 	return within, valid, nil
 }
@@ -107,11 +115,11 @@ func hasSameRights(c, within access.Caller) bool {
 }
 
 // registration returns a registration that was read within revocationCacheAge, or nil.
-func (c *Cache) registration(name registrationName, now time.Time) *cachedRegistration {
+func (c *Cache) registration(name registrationName, now time.Time, stale bool) *cachedRegistration {
 	if c == nil {
 		return nil
 	}
-	registrations, key := c.registrationsOf(name)
+	registrations, key := c.registrationsOf(name, stale)
 	value, found := registrations.Load(key)
 	if !found {
 		return nil
@@ -124,12 +132,12 @@ func (c *Cache) registration(name registrationName, now time.Time) *cachedRegist
 }
 
 // putRegistrations caches the result of readRegistrations.
-func (c *Cache) putRegistrations(current map[registrationName]*cachedRegistration) {
+func (c *Cache) putRegistrations(current map[registrationName]*cachedRegistration, stale bool) {
 	if c == nil {
 		return
 	}
 	for name, registration := range current {
-		registrations, key := c.registrationsOf(name)
+		registrations, key := c.registrationsOf(name, stale)
 		if registration == nil {
 			registrations.Delete(key)
 		} else {
@@ -139,9 +147,13 @@ func (c *Cache) putRegistrations(current map[registrationName]*cachedRegistratio
 }
 
 // registrationsOf returns the map that holds a registration, and its key there.
-func (c *Cache) registrationsOf(name registrationName) (registrations *sync.Map, key string) {
-	if name.issuer != "" {
-		return &c.issuers, name.issuer
+func (c *Cache) registrationsOf(name registrationName, stale bool) (registrations *sync.Map, key string) {
+	of := &c.currentRegistrations
+	if stale {
+		of = &c.localRegistrations
 	}
-	return &c.applications, name.application
+	if name.issuer != "" {
+		return &of.issuers, name.issuer
+	}
+	return &of.applications, name.application
 }

@@ -36,8 +36,10 @@ type revocation struct {
 }
 
 const (
-	// revocationCacheAge is how long a node caches the revocations, and how old the replica that supplies them may be.
-	revocationCacheAge = time.Second
+	// revocationCacheAge is how long a node caches the revocations and registrations, and replicaAge how old the replica
+	// that supplies them may be. With the pauses that a node cannot notice, they add up to two seconds.
+	revocationCacheAge = 800 * time.Millisecond
+	replicaAge         = time.Second
 	// maxRevocations bounds the users of one record.
 	maxRevocations = 2000
 )
@@ -100,7 +102,7 @@ func EndSessions(c backend.Cluster) []service.AdminCall {
 const maxUserBytes = 200
 
 // endSessions revokes all of a user's sessions. Refresh tokens stop working immediately, and access tokens after
-// twice revocationCacheAge.
+// two seconds.
 func endSessions(ctx context.Context, c backend.Cluster, user string) error {
 	now := c.Now()
 	return backend.Update(ctx, c, revocationsKey.Subject, func(tx *txn.Tx) error {
@@ -134,6 +136,8 @@ func ForStaleRead(ctx context.Context) context.Context {
 	return context.WithValue(ctx, staleReadKey{}, true)
 }
 
+func isStaleRead(ctx context.Context) bool { return ctx.Value(staleReadKey{}) != nil }
+
 // revoked reports whether a token's session has been revoked. Once the cached revocations have reached half of
 // revocationCacheAge, one caller reads them again while the others still use them.
 func (s Store) revoked(ctx context.Context, c access.Caller, now time.Time) (bool, error) {
@@ -144,8 +148,8 @@ func (s Store) revoked(ctx context.Context, c access.Caller, now time.Time) (boo
 	if cache == nil {
 		cache = &Cache{}
 	}
-	slot, freshness := &cache.current, cluster.Recent(revocationCacheAge)
-	if ctx.Value(staleReadKey{}) != nil {
+	slot, freshness := &cache.current, cluster.Recent(replicaAge)
+	if isStaleRead(ctx) {
 		slot, freshness = &cache.local, cluster.Freshness{Level: cluster.Positioned}
 	}
 	if cached := slot.Load(); cached != nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/txn"
@@ -56,7 +57,7 @@ func putToken(tx *txn.Tx, id string, caller access.Caller) error {
 // the token's application has lost.
 //
 // A token's record never changes, so the local replica may supply it at any age, and only a miss needs a linearizable
-// read. What can be out of date is the list of revocations; see [ForStaleRead].
+// read. What can be out of date is the list of revocations; see [ForStaleRead] and [PauseCheck].
 func (s Store) Token(ctx context.Context, id string) (access.Caller, bool, error) {
 	caller, found := s.Cache.get(id)
 	if !found {
@@ -71,13 +72,34 @@ func (s Store) Token(ctx context.Context, id string) (access.Caller, bool, error
 	if !caller.Expires.IsZero() && !caller.Expires.After(now) {
 		return access.Caller{}, false, nil
 	}
-	if revoked, err := s.revoked(ctx, caller, now); revoked || err != nil {
+	canEnd := caller.Revocable || userOf(caller) != ""
+	if !canEnd || isStaleRead(ctx) {
+		return s.judgeByCache(ctx, id, caller, now)
+	}
+	mark := s.Cluster.MarkPauses()
+	if !mark.Watched && !mark.Suspected {
+		return s.judgeByCache(ctx, id, caller, now)
+	}
+	if check, ok := ctx.Value(pauseCheckKey{}).(*PauseCheck); ok {
+		return check.begin(ctx, s, mark, id, caller, now)
+	}
+	if s.Cluster.PausedSince(ctx, mark) {
+		return s.judgeByLeader(ctx, id, caller)
+	}
+	return s.judgeByCache(ctx, id, caller, now)
+}
+
+// judgeByCache applies the revocations and registrations to a token, if they are recent by the node's own clocks.
+func (s Store) judgeByCache(
+	ctx context.Context, id string, c access.Caller, now time.Time,
+) (access.Caller, bool, error) {
+	if revoked, err := s.revoked(ctx, c, now); revoked || err != nil {
 		return access.Caller{}, false, err
 	}
-	if !caller.Revocable {
-		return caller, true, nil
+	if !c.Revocable {
+		return c, true, nil
 	}
-	return s.withinRegistration(ctx, id, caller, now)
+	return s.withinRegistration(ctx, id, c, now)
 }
 
 // readToken reads a token's record from the local replica, and confirms a miss.
@@ -103,9 +125,8 @@ const maxCached = 20_000
 type Cache struct {
 	// current holds revocations from a replica that was known to be recent, and local those from a replica of any age.
 	current, local atomic.Pointer[cachedRevocations]
-
-	// These map the name of a registered application or identity provider to its *cachedRegistration.
-	applications, issuers sync.Map
+	// These hold registrations likewise.
+	currentRegistrations, localRegistrations registrations
 
 	mu sync.RWMutex
 	// Two generations approximate LRU: when younger is full, it replaces older.

@@ -19,6 +19,8 @@ type unreadableCluster struct{ backend.Cluster }
 
 func (unreadableCluster) Now() time.Time { return time.Unix(1_000_000, 0) }
 
+func (unreadableCluster) MarkPauses() cluster.PauseMark { return cluster.PauseMark{} }
+
 func (unreadableCluster) View(context.Context, record.Subject, cluster.Freshness) (backend.View, error) {
 	return nil, errUnreadable
 }

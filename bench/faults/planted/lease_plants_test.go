@@ -137,13 +137,21 @@ func leasePlants() []plant {
 		},
 		{
 			name: "a read ignores the host's clock", leases: true, pauses: true,
-			edits: []edit{{"cluster/shard/pauses.go", "g.timing != lease.HostClock || on == (reliance{})", "true"}},
+			edits: []edit{{"cluster/shard/pauses.go", "g.timing != lease.OutsideClock || on == (reliance{})", "true"}},
 			pkg:   "./cluster", test: "^TestNoReadIsStaleAfterAPause$",
 		},
 		{
 			name: "a host clock that steps back ends no lease", leases: true, pauses: true,
-			edits: []edit{{"cluster/shard/lease/clock.go", "host < max(least, 0)", "host < max(least, 0) && false"}},
+			edits: []edit{{"cluster/shard/lease/clock.go", "outside < max(least, 0)", "outside < max(least, 0) && false"}},
 			pkg:   "./cluster", test: "^TestNoReadIsStaleAfterAPause$",
+		},
+		{
+			name: "a read reuses an earlier response of the clock server", leases: true, pauses: true,
+			edits: []edit{{
+				"cluster/shard/outside/servers.go",
+				"\tdefer readtrace.From(ctx)", "\tif floor, err := s.Floor(); err == nil {\n\t\treturn floor, nil\n\t}\n\tdefer readtrace.From(ctx)",
+			}},
+			pkg: "./cluster", test: "^TestNoReadIsStaleAfterAPauseWithAClockServer$",
 		},
 		{
 			name: "a virtual machine trusts its own clocks", leases: true, pauses: true,

@@ -7,21 +7,22 @@ import (
 
 func TestElapsedCountsPauses(t *testing.T) {
 	const epoch, ms = time.Hour, time.Millisecond
-	from := Instant{Own: at(0), Host: epoch}
+	from := Instant{Own: at(0), Outside: epoch}
 	for name, test := range map[string]struct {
 		from, to Instant
 		want     time.Duration
 	}{
-		"no host clock":              {instant(0), instant(100), 100 * ms},
-		"the host's is not read":     {from, instant(100), 100 * ms},
-		"all agree":                  {from, Instant{at(100), epoch + 100*ms}, 100 * ms},
-		"a pause":                    {from, Instant{at(100), epoch + 2100*ms}, 2100 * ms},
-		"the host's is slow":         {from, Instant{at(300), epoch + 200*ms}, 300 * ms},
-		"a step to before the start": {from, Instant{at(1), epoch - ms}, Forever},
-		"a shorter step":             {from, Instant{at(300), epoch + 100*ms}, Forever},
-		"an error now":               {from, Instant{at(100), Unreadable}, Forever},
-		"an error at the start":      {Instant{at(0), Unreadable}, Instant{at(100), epoch}, Forever},
-		"no reading at the start":    {instant(0), Instant{at(100), epoch}, Forever},
+		"no outside clock":            {instant(0), instant(100), 100 * ms},
+		"the outside one is not read": {from, instant(100), 100 * ms},
+		"all agree":                   {from, Instant{at(100), epoch + 100*ms, 0}, 100 * ms},
+		"a pause":                     {from, Instant{at(100), epoch + 2100*ms, 0}, 2100 * ms},
+		"the outside one is slow":     {from, Instant{at(300), epoch + 200*ms, 0}, 300 * ms},
+		"a step to before the start":  {from, Instant{at(1), epoch - ms, 0}, Forever},
+		"a shorter step":              {from, Instant{at(300), epoch + 100*ms, 0}, Forever},
+		"another series":              {from, Instant{at(100), epoch + 100*ms, 1}, Forever},
+		"an error now":                {from, Instant{at(100), Unreadable, 0}, Forever},
+		"an error at the start":       {Instant{at(0), Unreadable, 0}, Instant{at(100), epoch, 0}, Forever},
+		"no reading at the start":     {instant(0), Instant{at(100), epoch, 0}, Forever},
 	} {
 		if got := Elapsed(test.from, test.to); got != test.want {
 			t.Errorf("%s: got %v, want %v", name, got, test.want)
@@ -31,17 +32,17 @@ func TestElapsedCountsPauses(t *testing.T) {
 
 func TestTimingOfAMachine(t *testing.T) {
 	for _, test := range []struct {
-		virtual, hasHostClock, countsPauses bool
-		want                                Timing
+		virtual, hasOutsideClock, countsPauses bool
+		want                                   Timing
 	}{
 		{false, false, false, OwnClocks},
-		{false, true, false, HostClock},
-		{true, true, false, HostClock},
-		{true, true, true, HostClock},
+		{false, true, false, OutsideClock},
+		{true, true, false, OutsideClock},
+		{true, true, true, OutsideClock},
 		{true, false, true, OwnClocks},
 		{true, false, false, SameKernel},
 	} {
-		if got := ChooseTiming(test.virtual, test.hasHostClock, test.countsPauses); got != test.want {
+		if got := ChooseTiming(test.virtual, test.hasOutsideClock, test.countsPauses); got != test.want {
 			t.Errorf("%+v: got %v", test, got)
 		}
 	}

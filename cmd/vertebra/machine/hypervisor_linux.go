@@ -22,12 +22,17 @@ func IsVirtual() bool {
 		return true
 	}
 	defer info.Close()
-	read := func(path string) string {
-		text, _ := os.ReadFile(path) // many machines have no such file
-		return strings.TrimSpace(string(text))
-	}
-	vendor, product := read("/sys/class/dmi/id/sys_vendor"), read("/sys/class/dmi/id/product_name")
-	return mayHaveHypervisor(info) || isVirtualProduct(vendor, product) || read("/sys/hypervisor/type") != ""
+	return mayHaveHypervisor(info) || isVirtualProduct(Firmware()) || readAttribute("/sys/hypervisor/type") != ""
+}
+
+// Firmware returns the vendor and product that the machine's firmware names. They may be empty.
+func Firmware() (vendor, product string) {
+	return readAttribute("/sys/class/dmi/id/sys_vendor"), readAttribute("/sys/class/dmi/id/product_name")
+}
+
+func readAttribute(path string) string {
+	text, _ := os.ReadFile(path) // many machines have no such file
+	return strings.TrimSpace(string(text))
 }
 
 // isVirtualProduct reports whether the firmware's vendor and product name a virtual machine.

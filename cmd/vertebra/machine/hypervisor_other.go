@@ -10,6 +10,9 @@ import (
 // IsVirtual returns true, because a hypervisor cannot be ruled out on this platform.
 func IsVirtual() bool { return true }
 
+// Firmware finds no names on this platform.
+func Firmware() (vendor, product string) { return "", "" }
+
 // OpenHostClock finds no clock on this platform.
 func OpenHostClock() (read func() (time.Time, error), err error) { return nil, nil }
 

@@ -47,7 +47,7 @@ func StartSole(ctx context.Context, s Settings, with Deps) (*Running, error) {
 		with.Log.Info("resources", "cores", s.resources.cores, "memory_mib", budget.Total>>20, "cache_mib", budget.Cache>>20,
 			"memtable_mib", budget.MemTable>>20, "go_mib", budget.Go>>20)
 		// The nodes of a sandbox share a process, so they always pause together.
-		s.resources.machine = describeMachine(s.ClocksCountPauses, with.Log)
+		s.resources.machine = describeMachine(&s, with.Log)
 	}
 	go budget.LimitResident(context.WithoutCancel(ctx)) // lasts as long as the process, like the other settings
 	return Start(ctx, s, with)

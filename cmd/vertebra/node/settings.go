@@ -94,6 +94,8 @@ type Settings struct {
 	ReadLeases bool `koanf:"read-leases"`
 	// ClocksCountPauses is cluster.Machine.CountsPauses.
 	ClocksCountPauses bool `koanf:"clocks-count-pauses"`
+	// If set, ClockServers are the NTP servers that take the place of the host's clock, as host:port.
+	ClockServers []string `koanf:"clock-server"`
 	// DeclineLeases is cluster.Config.DeclineLeases.
 	DeclineLeases bool `koanf:"decline-leases"`
 	// SpreadLeaders is cluster.Config.SpreadLeaders.
@@ -246,6 +248,9 @@ func (s *Settings) checkServe(f *cli.SettingErrors) {
 	}
 	for _, a := range s.Join {
 		f.Check(cli.CheckAddress(a) == nil, "join", "%q is not host:port", a)
+	}
+	for _, a := range s.ClockServers {
+		f.Check(cli.CheckAddress(a) == nil, "clock-server", "%q is not host:port, such as ntp.example:123", a)
 	}
 	f.Check(s.Access == AccessStrict || s.Access == AccessGateway, "access", "%q is neither strict nor gateway", s.Access)
 	s.checkReach(f)

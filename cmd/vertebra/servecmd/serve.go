@@ -69,6 +69,8 @@ file.`,
 	flags.StringSlice("public-url", nil, "base URL that clients use to reach this node; repeatable")
 	flags.StringSlice("trusted-balancer", nil,
 		"IP address or network of a load balancer whose X-Forwarded-For names the client in the audit log; repeatable")
+	flags.StringSlice("clock-server", nil,
+		"host:port of an NTP server in this data centre, by which a virtual machine reads locally; repeatable")
 	flags.Bool("clocks-count-pauses", false,
 		"state that this virtual machine's clocks keep running while it is paused or migrated, so that reads may rely on them")
 	flags.String("wan", "", "testing only: file of simulated network delays and partitions")

@@ -1,0 +1,110 @@
+package shard
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"vertebra/cluster/base"
+	"vertebra/cluster/shard/lease"
+)
+
+// pauseWatch notices pauses in the readings of the outside clock that the node takes anyway. The node's own look-ups
+// and caches can then measure by its own clocks, and need no readings of their own.
+//
+// It compares each reading with an anchor, which it renews once in [base.PauseMemory]. Comparing neighbours instead
+// would miss a series of short pauses.
+type pauseWatch struct {
+	// begun numbers the readings as they begin, and observed is the highest number that has been compared.
+	begun, observed atomic.Uint64
+	// latest is the reading that revealed the latest pause, or nil.
+	latest atomic.Pointer[lease.Instant]
+	// fails means that the last reading failed.
+	fails atomic.Bool
+
+	mu sync.Mutex
+	// The anchor was taken between anchor.Own and anchorEnded.
+	anchor      lease.Instant
+	anchorEnded time.Time
+}
+
+// observe examines a reading that was taken between now.Own and ended.
+func (w *pauseWatch) observe(number uint64, now lease.Instant, ended time.Time) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	paused := w.showsPause(now, ended) // also true for the first reading, before which nothing is known
+	if paused {
+		w.latest.Store(&lease.Instant{Own: ended, Outside: now.Outside, Series: now.Series})
+	}
+	if paused || now.Own.Sub(w.anchor.Own) > base.PauseMemory {
+		w.anchor, w.anchorEnded = now, ended
+	}
+	w.observed.Store(max(w.observed.Load(), number))
+}
+
+// showsPause reports whether the outside clock has gained on the machine's own since the anchor, or has become unable
+// to show that. w.mu must be held.
+func (w *pauseWatch) showsPause(now lease.Instant, ended time.Time) bool {
+	if w.anchor.Outside == 0 || now.Series != w.anchor.Series {
+		return true
+	}
+	outside := now.Outside - w.anchor.Outside
+	least, most := now.Own.Sub(w.anchorEnded), ended.Sub(w.anchor.Own)
+	return outside > most+base.LongestUnseenPause || outside < least-base.LongestUnseenPause
+}
+
+// ageAtPause returns the time from an instant to the end of the latest pause, or 0 if that was noticed earlier.
+func (w *pauseWatch) ageAtPause(at lease.Instant) time.Duration {
+	pause := w.latest.Load()
+	if pause == nil || !at.Own.Before(pause.Own) {
+		return 0
+	}
+	return lease.Elapsed(at, *pause)
+}
+
+// PauseMark is the point from which a request relies on the node's own look-ups in the control group, and on caches of
+// them. The zero value means that no pause can make those out of date.
+type PauseMark struct {
+	// Suspected means that they may be out of date already: the machine has just been paused, or would not notice that.
+	Suspected bool
+	// Watched means that [Table.PausedSince] has to decide.
+	Watched bool
+
+	begun  uint64
+	latest *lease.Instant
+}
+
+// MarkPauses returns a mark for a request that has arrived. It does not block.
+func (t *Table) MarkPauses() PauseMark {
+	g := &t.Host.pauses
+	if g.timing == lease.OwnClocks {
+		return PauseMark{}
+	}
+	control := t.ShardByID(0).Running()
+	if control == nil || !g.covers(control) {
+		return PauseMark{Suspected: true}
+	}
+	if g.timing == lease.SameKernel || control.Group().Leadership.IsSoleVoter() {
+		return PauseMark{} // the control group pauses with the node
+	}
+	latest := g.watch.latest.Load()
+	justPaused := latest != nil && g.clock.Now().Sub(latest.Own) <= base.PauseMemory
+	if justPaused || g.watch.fails.Load() {
+		return PauseMark{Suspected: true}
+	}
+	return PauseMark{Watched: true, begun: g.watch.begun.Load(), latest: latest}
+}
+
+// PausedSince reports whether a pause may have ended within [base.PauseMemory] before a mark, or since. It reads the
+// outside clock only if no request has done that since the mark.
+func (t *Table) PausedSince(ctx context.Context, mark PauseMark) bool {
+	if !mark.Watched {
+		return mark.Suspected
+	}
+	g := &t.Host.pauses
+	if g.watch.observed.Load() <= mark.begun && g.read(ctx).Outside == lease.Unreadable {
+		return true
+	}
+	return g.watch.latest.Load() != mark.latest
+}
