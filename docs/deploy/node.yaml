@@ -14,6 +14,9 @@ bootstrap-expect: 3
 # Some existing nodes, one in each data centre.
 join: ["n1.vertebra.example:7946", "n2.vertebra.example:7946", "n3.vertebra.example:7946"]
 
+# On a virtual machine without its host's clock, reads are local only with NTP servers in this node's data centre.
+#clock-server: ["ntp1.leeds.example:123", "ntp2.leeds.example:123"]
+
 data: /var/lib/vertebra
 certs: /etc/vertebra/certs
 # The CAs of prescribers' cards, and a revocation list for each. Until both files exist, the node

@@ -187,7 +187,7 @@ func TestChartPassesSettings(t *testing.T) {
 		"JOIN=db-0" + seed + "db-1" + seed + "db-2" + seed + "london.example:7946,cardiff.example:7946",
 		"PUBLIC_URL=https://a.example,https://b.example",
 		"COPY_RATE=1048576", "BULK_SHARE=0.5", "READ_LEASES=false", "READING_DC=a,b", "CORES=2", "STOP_WAIT=3600s",
-		"CLOCKS_COUNT_PAUSES=true",
+		"CLOCKS_COUNT_PAUSES=true", "CLOCK_SERVER=a.example:123,b.example:123",
 	} {
 		if !slices.Contains(got, "VERTEBRA_"+want) {
 			t.Errorf("no %s in %q", want, got)

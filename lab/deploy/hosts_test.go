@@ -14,13 +14,16 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"vertebra/lab/simntp"
 )
 
 // TestSeparateHosts runs three releases of the chart, one in each data centre, as a single cluster.
 func TestSeparateHosts(t *testing.T) {
 	needTools(t, "helm", "wirefilter", "dpipe", "vde_plug")
 	isolate(t, func() string { return programPath(t) }, func(program string) {
-		c := newCluster(t, program)
+		c := newCluster(t, program, "--set=clockServers={"+clockServerAddress+"}")
+		c.clockServer = serveTime(t)
 		for _, step := range []struct {
 			name string
 			run  func()
@@ -60,6 +63,8 @@ type cluster struct {
 	kubelet   *kubelet
 	certs     string
 	backupJob *pod
+	// clockServer is set only by TestSeparateHosts.
+	clockServer *simntp.Server
 }
 
 // dataCentres has the names of the data centres, which are also those of their releases.
@@ -180,8 +185,15 @@ func (c *cluster) bootstrap() {
 }
 
 // readLocally checks that every node comes to serve all patients under read leases, without contacting another node.
+// The hosts share a kernel, so it also checks that the leases depend on the clock server.
 func (c *cluster) readLocally() {
 	const leased = "vertebra_cluster_leased_readings_total"
+	c.clockServer.SetFaults(simntp.Faults{Silent: true})
+	for _, p := range c.pods {
+		c.awaitAdmin(p, "/cluster/v1/status", "cannot be read ("+clockServerAddress)
+		c.awaitServing(p)
+	}
+	c.clockServer.SetFaults(simntp.Faults{})
 	for _, p := range c.pods {
 		p.await(c.t, p.name+" serves every read locally", func() error {
 			before := p.metric(c.t, leased)

@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/miekg/dns"
+
+	"vertebra/lab/simntp"
 )
 
 // clientIP is the address of the test itself, which is the client and the DNS server of every data centre.
@@ -66,6 +68,30 @@ func newLocalNetworks(t *testing.T, centres int) *network {
 	go func() { _ = dns.ActivateAndServe(nil, socket, n) }() // until the socket closes
 	t.Cleanup(func() { _ = socket.Close() })
 	return n
+}
+
+// clockServerAddress is where serveTime listens.
+const clockServerAddress = clientIP + ":123"
+
+// serveTime starts an NTP server, which every data centre reaches without delay.
+func serveTime(t *testing.T) *simntp.Server {
+	socket, err := net.ListenPacket("udp", clockServerAddress)
+	check(t, err)
+	t.Cleanup(func() { _ = socket.Close() })
+	server := new(simntp.Server)
+	go func() {
+		query := make([]byte, 512)
+		for {
+			size, client, err := socket.ReadFrom(query)
+			if err != nil {
+				return // the socket is closed
+			}
+			if resp := server.Respond(query[:size]); resp != nil {
+				_, _ = socket.WriteTo(resp, client) // the node sends another query
+			}
+		}
+	}()
+	return server
 }
 
 // useNetworkDNS makes the commands that an isolated test runs resolve the network's names.

@@ -132,6 +132,24 @@ func TestDeployUnitReadsOnlyTheHostClock(t *testing.T) {
 	}
 }
 
+func TestDeployUnitStartsAfterTheHostClockExists(t *testing.T) {
+	const name = "vertebra-clock.service"
+	unit, clock := unitValues(deployFile(t, "vertebra.service")), unitValues(deployFile(t, name))
+	for _, key := range []string{"Wants", "After"} {
+		if !slices.Contains(strings.Fields(strings.Join(unit[key], " ")), name) {
+			t.Errorf("%s is %q", key, unit[key])
+		}
+	}
+	steps := strings.Join(clock["ExecStart"], "; ")
+	waits := regexp.MustCompile(`^-modprobe .*ptp_kvm.*; -udevadm trigger .*--settle$`).MatchString(steps)
+	if !waits || !slices.Equal(clock["Type"], []string{"oneshot"}) {
+		t.Errorf("%s does not wait for the device: %q", name, clock)
+	}
+	if !strings.Contains(deployFile(t, "debian/nfpm.yaml"), "/usr/lib/systemd/system/"+name) {
+		t.Errorf("the package lacks %s", name)
+	}
+}
+
 func TestDeployDockerfileBuildsThisProgram(t *testing.T) {
 	file := deployFile(t, "Dockerfile")
 	module, err := os.ReadFile("../../go.mod")

@@ -17,6 +17,7 @@ recommends: [ca-certificates]
 contents:
   - {src: vertebra, dst: /usr/bin/vertebra}
   - {src: vertebra.service, dst: /usr/lib/systemd/system/vertebra.service}
+  - {src: docs/deploy/vertebra-clock.service, dst: /usr/lib/systemd/system/vertebra-clock.service}
   - {src: debian/60-vertebra.rules, dst: /usr/lib/udev/rules.d/60-vertebra.rules}
   - {src: debian/node.yaml, dst: /etc/vertebra/node.yaml, type: config|noreplace}
   - {src: completion.bash, dst: /usr/share/bash-completion/completions/vertebra}

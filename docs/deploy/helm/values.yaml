@@ -28,8 +28,10 @@ drainSeconds: 15
 stopWaitSeconds: 3600
 # The pause between two pods of a rollout, in which caches warm up.
 minReadySeconds: 30
-# Set this only if the machines' clocks keep running while they are paused or migrated. Without it, or a host's clock,
-# nodes on separate virtual machines ask their leaders for every read. See docs/operations/machines.md.
+# NTP servers (host:123) in the nodes' data centre, by which they notice that their virtual machines were paused. Without
+# them, such nodes ask their leaders for every read. See docs/operations/machines.md.
+clockServers: []
+# Set this instead only if the machines' clocks keep running while they are paused or migrated.
 clocksCountPauses: false
 # Other settings of vertebra serve, by flag name. Those that the chart sets itself are rejected.
 settings:

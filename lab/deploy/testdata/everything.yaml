@@ -6,6 +6,7 @@ dataCentreLabel: topology.kubernetes.io/zone
 join: ["london.example:7946", "cardiff.example:7946"]
 publicURLs: ["https://a.example", "https://b.example"]
 drainSeconds: 60
+clockServers: ["a.example:123", "b.example:123"]
 clocksCountPauses: true
 settings: {copy-rate: 1048576, bulk-share: 0.5, read-leases: false, reading-dc: [a, b]}
 tls: {secretName: trust, certManager: {enabled: true, dnsNames: [a.example]}}

@@ -22,6 +22,9 @@ bootstrap-expect: {{ if include "vertebra.joinsOnly" . }}0{{ else }}{{ .Values.b
 public-url: {{ .Values.publicURLs | default (printf "https://%s:8080" (include "vertebra.host" .)) | toJson }}
 drain-period: {{ .Values.drainSeconds }}s
 stop-wait: {{ int .Values.stopWaitSeconds }}s
+{{- with .Values.clockServers }}
+clock-server: {{ toJson . }}
+{{- end }}
 {{- if .Values.clocksCountPauses }}
 clocks-count-pauses: true
 {{- end }}
