@@ -107,18 +107,22 @@ func IsNearMatch(a, b Resident) bool {
 
 	// A placeholder becomes an absent name, which agrees with nothing.
 	x, y := a.Name.known(), b.Name.known()
-	family := compareSpelling(fold(x.Family), fold(y.Family))
-	given := compareGivenNames(parseGivenNames(x.Given+" "+x.Further), parseGivenNames(y.Given+" "+y.Further)).firstGiven
+	// Comparing names is most of the cost, so it happens only where the other details leave a match possible.
+	family := func() agreement { return compareSpelling(fold(x.Family), fold(y.Family)) }
+	given := func() agreement {
+		sent, recorded := parseGivenNames(x.Given+" "+x.Further), parseGivenNames(y.Given+" "+y.Further)
+		return compareGivenNames(sent, recorded).firstGiven
+	}
 	gendersAgree := a.Gender == b.Gender && a.Gender != "" && a.Gender != "unknown"
 	switch {
 	case birth != equal:
-		return gendersAgree && family.agrees() && given.agrees()
+		return gendersAgree && family().agrees() && given().agrees()
 	case a.Gender != b.Gender:
-		return family == equal && given == equal
-	case family != equal:
-		return gendersAgree && given == equal
+		return family() == equal && given() == equal
+	case family() != equal:
+		return gendersAgree && given() == equal
 	}
-	return gendersAgree && given.isUnknown()
+	return gendersAgree && given().isUnknown()
 }
 
 // HasBirthOrder reports whether the person has a known place among the children of one delivery.

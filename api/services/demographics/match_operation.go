@@ -2,8 +2,8 @@ package demographics
 
 import (
 	"context"
-	"fmt"
 	"slices"
+	"sync"
 
 	"google.golang.org/genproto/googleapis/api/httpbody"
 
@@ -56,11 +56,14 @@ func (s *server) MatchPatient(ctx context.Context, r *vertebrav1.MatchPatientReq
 		for _, h := range hits {
 			c.Audit().AddPatient(record.Subject(h.Match.Subject))
 		}
-		response, err := Search{caller: c.Caller()}.searchset(hits, s.env.Server.BaseURL(), s.env.Now())
-		if err == nil {
-			response.Body, err = withGrades(response.Body, hits, certain)
+		set, err := Search{caller: c.Caller()}.bundleOf(hits, s.env.Server.BaseURL(), s.env.Now())
+		if err != nil {
+			return fhir.Response{}, err
 		}
-		return response, err
+		if err := addGrades(set.Entries, hits, certain); err != nil {
+			return fhir.Response{}, err
+		}
+		return fhir.Response{Status: 200, Body: set.JSON()}, nil
 	})
 }
 
@@ -68,11 +71,17 @@ func (s *server) MatchPatient(ctx context.Context, r *vertebrav1.MatchPatientReq
 // withNear is set, near matches follow the others.
 func (s *server) match(ctx context.Context, c service.Call, m matchRequest, withNear bool) ([]Hit, bool, error) {
 	matcher := matching.Matcher{Store: s.env.Store, Index: Index{}}
-	result, err := matcher.MatchExactly(ctx, m.details)
-	if err != nil || result.Number == people.Invalidated { // a former identity must not lead to the new one
-		return nil, false, err
+	matchExactly := sync.OnceValues(func() (matching.Result, error) { return matcher.MatchExactly(ctx, m.details) })
+	if m.details.Number != "" {
+		result, err := matchExactly()
+		if err != nil {
+			return nil, false, err
+		}
+		if result.Number == people.Invalidated { // a former identity must not lead to the new one
+			return nil, false, nil
+		}
 	}
-	hits, certain, err := s.gradedCandidates(ctx, c, m, matcher, result)
+	hits, certain, err := s.gradedCandidates(ctx, c, m, matcher, matchExactly)
 	if err != nil {
 		return nil, false, err
 	}
@@ -82,10 +91,17 @@ func (s *server) match(ctx context.Context, c service.Call, m matchRequest, with
 	return hits, certain, err
 }
 
-// gradedCandidates is match without near matches, given the matcher's result.
+// gradedCandidates is match without near matches. matchExactly returns the matcher's result.
 func (s *server) gradedCandidates(ctx context.Context, c service.Call, m matchRequest, matcher matching.Matcher,
-	result matching.Result) (hits []Hit, certain bool, err error) {
+	matchExactly func() (matching.Result, error)) (hits []Hit, certain bool, err error) {
 	if hits, err = s.matchCandidates(ctx, c, m.searches); err != nil {
+		return nil, false, err
+	}
+	if len(hits) == 0 && m.details.Number == "" { // the matcher can add a patient only by their NHS number
+		return nil, false, nil
+	}
+	result, err := matchExactly()
+	if err != nil {
 		return nil, false, err
 	}
 	// Whether the details match a very restricted patient would confirm what a read hides.
@@ -132,16 +148,12 @@ func (s *server) matchCandidates(ctx context.Context, c service.Call, searches [
 	return ranked(all), nil
 }
 
-// withGrades adds the search mode and the match grade to the entries of a searchset of hits.
-func withGrades(searchset []byte, hits []Hit, certain bool) ([]byte, error) {
-	bundle, err := fhir.ParseJSON(searchset)
-	if err != nil {
-		return nil, fmt.Errorf("demographics: searchset: %w", err)
-	}
-	for i, entry := range bundle.Get("entry").List() {
+// addGrades adds the search mode and the match grade to the entries of a searchset of hits.
+func addGrades(entries []fhir.Entry, hits []Hit, certain bool) error {
+	for i := range entries {
 		standing, err := people.AccessStatusOf(hits[i].Record)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		grade := gradePossible
 		switch {
@@ -150,9 +162,8 @@ func withGrades(searchset []byte, hits []Hit, certain bool) ([]byte, error) {
 		case hits[i].Match.Score >= probableScore && standing.Security != people.VeryRestricted:
 			grade = gradeProbable
 		}
-		search := entry.Get("search")
-		search.SetFirst("mode", fhir.NewString("match"))
-		search.SetFirst("extension", fhir.Array(fhir.Object("url", extensionMatchGrade, "valueCode", grade)))
+		entries[i].Mode = "match"
+		entries[i].SearchExtensions = fhir.Array(fhir.Object("url", extensionMatchGrade, "valueCode", grade))
 	}
-	return bundle.JSON(), nil
+	return nil
 }

@@ -49,8 +49,9 @@ const (
 	kindSearch     = "search"
 	kindMatch      = "match"
 	kindDuplicates = "duplicates"
-	// A node knows these two from versions.Release11.
+	// A node knows these three from versions.Release11.
 	kindNear      = "near"
+	kindBirthday  = "birthday"
 	kindResidents = "residents"
 	argOn         = "1"
 )
@@ -82,11 +83,11 @@ func DecodeQuery(args []byte) (*index.Query, error) {
 			birth: d.First(argBirthLow), postcode: d.First(argPostcode),
 			newborn: d.First(argNewborn) == argOn, ignorePotential: d.First(argIgnorePotential) == argOn,
 		}.DuplicateQuery()
-	case kindNear:
+	case kindNear, kindBirthday:
 		if _, full := fhir.ParseDay(d.First(argBirthLow)); !full {
 			return nil, ErrBadQuery
 		}
-		q = *Index{}.Near(nearPerson(d))
+		q = *nearQuery(d.First(argKind), nearPerson(d))
 	case kindResidents:
 		q = *Index{}.Residents(d.First(argPostcode))
 	default:

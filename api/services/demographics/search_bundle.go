@@ -60,17 +60,26 @@ func ranked(hits []Hit) []Hit {
 	})
 }
 
-// searchset returns a Bundle of hits, redacted for the caller.
+// searchset returns the response with the result of bundleOf.
 func (s Search) searchset(shown []Hit, links string, now time.Time) (fhir.Response, error) {
+	set, err := s.bundleOf(shown, links, now)
+	if err != nil {
+		return fhir.Response{}, err
+	}
+	return fhir.Response{Status: 200, Body: set.JSON()}, nil
+}
+
+// bundleOf returns a Bundle of hits, redacted for the caller.
+func (s Search) bundleOf(shown []Hit, links string, now time.Time) (fhir.Bundle, error) {
 	set := fhir.Bundle{Timestamp: now, Total: len(shown), SearchFirst: true}
 	for _, h := range shown {
 		view, err := SearchView(s.caller, h.Record)
 		if err != nil {
-			return fhir.Response{}, err
+			return fhir.Bundle{}, err
 		}
 		set.Entries = append(set.Entries, fhir.Entry{
 			FullURL: links + basePath + "/Patient/" + h.Match.Subject, Score: h.Match.Score, Resource: view,
 		})
 	}
-	return fhir.Response{Status: 200, Body: set.JSON()}, nil
+	return set, nil
 }

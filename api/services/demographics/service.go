@@ -12,6 +12,7 @@ import (
 	"vertebra/api/fhir/issues"
 	"vertebra/api/fhir/params"
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/matching"
 	"vertebra/api/framework/ordering"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
@@ -70,6 +71,8 @@ type server struct {
 	env     *service.Env
 	numbers func() (fhir.Number, error)
 	sandbox bool
+
+	birthdays matching.Birthdays
 }
 
 // admission returns the admission check for an operation. number is the NHS number in the path, or "".
