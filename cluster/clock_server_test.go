@@ -10,7 +10,6 @@ import (
 	"vertebra/cluster"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/shard/outside"
-	"vertebra/lab/simnet"
 	"vertebra/lab/simntp"
 	"vertebra/lab/testenv"
 	"vertebra/storage/record"
@@ -96,11 +95,10 @@ func TestASearchOfManyShardsNeedsOneQuery(t *testing.T) {
 		shards := testenv.Size(12, 96)
 		var server simntp.Server
 		withServer := withClockServer(t, &server)
-		nodes := StartCluster(t, 3, func(c *cluster.Config) {
-			c.Shards, c.Clock = shards, simnet.NewClock()
+		nodes := startCutHolder(t, 3, func(c *cluster.Config) {
+			c.Shards = shards
 			withServer(c)
-		})
-		Settle(t, nodes[0])
+		}).nodes
 		for range 2 { // the first search asks for leases
 			Find(t, nodes[2], FieldName, "nobody", 1)
 			Pause(t, time.Second)
