@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"maps"
 	"slices"
@@ -119,7 +118,7 @@ func (n *Node) Configure(c cluster.Config) cluster.Config {
 			if e := n.edge.Load(); e != nil {
 				return of(e)(r, key, now)
 			}
-			return nil, errors.New("the node is not open yet") // the task is retried
+			return nil, cluster.ErrLater // the replicas start before Open
 		}
 	}
 	return c
