@@ -40,7 +40,8 @@ func serviceTables(t *testing.T) map[record.Table]string {
 func TestEveryTableIsDeclaredOnce(t *testing.T) {
 	declarations := map[record.Table]int{}
 	for _, kind := range Catalogue() {
-		if (kind.Internal == "") != (kind.Table != 0 && kind.Description != "") {
+		needsTable := kind.Internal == "" || kind.Reapply != nil
+		if (kind.Internal == "") != (kind.Description != "") || needsTable != (kind.Table != 0) {
 			t.Errorf("table %d needs either a description or the reason why it is internal", kind.Table)
 		}
 		declarations[kind.Table]++
@@ -66,6 +67,9 @@ func TestEveryPatientRecordStatesItsLifeEvents(t *testing.T) {
 		record.PseudonymKeys: true,
 	}
 	for _, kind := range RestoredKinds() {
+		if kind.Internal != "" {
+			continue
+		}
 		if (kind.Life == nil) != impersonal[kind.Table] {
 			t.Errorf("%s: only the records of patients have LifeEvents, and all of them must", kind.Description)
 		} else if kind.Life != nil {

@@ -16,9 +16,11 @@ import (
 )
 
 // RestoredKinds returns the kinds of record for which a point-in-time restore reports the changes that it undoes: all
-// that clients and operators can see.
+// that clients and operators can see, and all that have a protection.
 func RestoredKinds() service.Catalogue {
-	return slices.DeleteFunc(Catalogue(), func(t service.DeclaredType) bool { return t.Internal != "" })
+	return slices.DeleteFunc(Catalogue(), func(t service.DeclaredType) bool {
+		return t.Internal != "" && t.Reapply == nil
+	})
 }
 
 // Comparisons returns the tables of RestoredKinds, in order, with their protections. The protections take effect at
@@ -35,6 +37,9 @@ func Comparisons(now time.Time) (all []recovery.TableComparison) {
 		compared := recovery.TableComparison{Table: kind.Table}
 		if kind.Reapply != nil {
 			compared.Reapply = followed(kind.Reapply)
+		}
+		if kind.Sharing != nil {
+			compared.Share = followed(kind.Sharing.Share)
 		}
 		all = append(all, compared)
 	}

@@ -173,22 +173,7 @@ func TestTheRecordOfAnErasureIsVerifiedAndRepaired(t *testing.T) {
 func TestARestoredShardServesNoErasedPerson(t *testing.T) {
 	clustertest.Simulate(t, func(t *testing.T) {
 		w, location := newErasureRig(t, 3, func(c *cluster.Config) { c.Voters, c.Shards = 1, 3 }), t.TempDir()
-		leads := func(subject string) func(*spine) bool {
-			return func(s *spine) bool { return s.Table().ShardOf(record.Subject(subject)).LocalLeader() != nil }
-		}
-		w.spine = w.spines[slices.IndexFunc(w.spines, leads(record.ControlPrefix))]
-		others := slices.DeleteFunc(slices.Clone(w.spines), leads(record.ControlPrefix))
-		slices.SortFunc(others, func(a, b *spine) int {
-			return len(clustertest.LocalShards(a.Node.Node)) - len(clustertest.LocalShards(b.Node.Node))
-		})
-		host, lost := others[0], others[1]
-		patient := func(onLost bool) *lifeNumber {
-			for {
-				if n := w.newPatient(); leads(n.number)(lost) == onLost {
-					return n
-				}
-			}
-		}
+		host, lost, patient := w.chooseLostNode()
 		person, stays, elsewhere := patient(true), patient(true), patient(false)
 		dose, _ := w.vaccinate(person.number, "AB12", "39114911000001105", "2026-11-19")
 		w.expect(w.office("merge", mergeArgs(stays.number, elsewhere.number)), 200)
@@ -198,32 +183,15 @@ func TestARestoredShardServesNoErasedPerson(t *testing.T) {
 		w.mustErase(elsewhere.number)
 		w.awaitRegister("erasures.#.swept", "[true,true]")
 
-		gone, was := clustertest.LocalShards(lost.Node.Node), host.Config()
-		gone = slices.DeleteFunc(gone, func(id cluster.ShardID) bool {
-			return lost.Table().ShardByID(id).LocalLeader() == nil
-		})
-		_ = lost.Close()
-		clustertest.Until(t, "the removal", func() bool {
-			return w.RemoveNode(t.Context(), lost.Identity().Node, true) == nil
-		})
-		clustertest.Until(t, "the host knows of it", func() bool { return len(host.Members()) == 2 })
-		clustertest.CloseNode(t, host.Node.Node)
-		a := clustertest.OpenArchive(t, location, nil)
-		m := clustertest.RestoreOptionsFor(t, a, archive.Choice{}).Moment
-		for _, id := range gone {
-			options := recovery.ShardRestoreOptions{Archive: a, Moment: m, Shard: id, Dir: was.Dir, DiscardNewer: true}
-			clustertest.NoError(t, recovery.RestoreShard(t.Context(), options))
-		}
+		m, gone := w.restoreShardsOf(t, lost, host, location)
 		_, err := recovery.ApplyErasures(t.Context(), recovery.ErasureOptions{
-			Dir: was.Dir, Shards: gone, Found: backup.RecoveredErasures{Since: m.Cut.Time}, Step: api.ErasureStep(w.Now()),
+			Dir: host.Config().Dir, Shards: gone, Found: backup.RecoveredErasures{Since: m.Cut.Time},
+			Step: api.ErasureStep(w.Now()),
 		})
 		clustertest.NoError(t, err)
 
 		w.intercept(func(record.Subject, func(context.Context) error) error { return cluster.ErrUnavailable })
-		services := api.NewNode()
-		config := clustertest.NetworkConfig(t, filepath.Dir(was.Dir), was.NodeID,
-			clustertest.ListenAt(t, was.Network.PeerAddress))
-		openSpine(t, services, clustertest.StartJoining(t, w.Node.Node, services.Configure(config)))
+		w.restart(t, host)
 		clustertest.Until(t, "the shard is back", func() bool { return w.readPatient(person.number).Code < 500 })
 		w.expect(w.readPatient(person.number), 404)
 		w.expect(w.ask("app:imms", "GET", dose, ""), 404)

@@ -25,6 +25,8 @@ type modelNumber struct {
 	family, into           string
 	erased, optedOut, held bool
 	doses                  []string
+	// sharesOptOut means that a change since the backup has extended another number's opt-out to this one.
+	sharesOptOut bool
 	// retry repeats the request that created the patient, and returns its status.
 	retry func() int
 }
@@ -149,6 +151,15 @@ func (m *erasureModel) mergeNumber(n string) {
 	m.set(func(s *modelNumber) { s.into = target }, source)
 	numbers, sum := m.patient(target)
 	m.set(func(s *modelNumber) { s.held = sum.held }, numbers...)
+	m.shareOptOut(target)
+}
+
+// shareOptOut waits until the archive has the opt-out of n's patient, if there is one, for all of their numbers.
+func (m *erasureModel) shareOptOut(n string) {
+	if numbers, sum := m.patient(n); sum.optedOut {
+		m.set(func(s *modelNumber) { s.sharesOptOut = true }, numbers...)
+	}
+	clustertest.Pause(m.t, 3*time.Second)
 }
 
 func (m *erasureModel) unmergeNumber(n string) {
@@ -173,6 +184,7 @@ func (m *erasureModel) optOutNumber(n string) {
 	if _, sum := m.patient(n); !sum.optedOut {
 		m.expect(m.send("user:ndop", "POST", optOut, consentOf(n, "active")), 201)
 		m.set(func(s *modelNumber) { s.optedOut = true }, n)
+		m.shareOptOut(n)
 	}
 }
 
@@ -202,17 +214,21 @@ func (m *erasureModel) begin() {
 
 func (m *erasureModel) backUp() {
 	m.backupID = clustertest.TakeBackup(m.t, m.Node.Node, backup.Job{Archive: m.location}).ID
+	m.set(func(s *modelNumber) { s.sharesOptOut = false }, m.order...)
 	m.saved = maps.Clone(m.state)
 }
 
-// restoreSaved returns to the backup, except for erasures, opt-outs, holds, and merges with an erased person.
+// restoreSaved returns to the backup, except for erasures, opt-outs, holds and unmerges.
 func (m *erasureModel) restoreSaved() {
 	m.restore(m.test, m.location, m.backupID)
 	for n, then := range m.saved {
 		m.set(func(s *modelNumber) {
-			s.into, s.doses, s.held = then.into, then.doses, s.held || then.held
-			if s.erased || m.state[s.into].erased {
+			s.doses, s.held = then.doses, s.held || then.held
+			if s.into != then.into {
 				s.into = ""
+			}
+			if s.sharesOptOut && s.into == "" {
+				s.optedOut = true
 			}
 		}, n)
 	}

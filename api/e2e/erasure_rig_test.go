@@ -5,6 +5,7 @@ import (
 	"maps"
 	mathrand "math/rand/v2"
 	"net/http/httptest"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -199,9 +200,14 @@ func versionsOf(all []storedText, number string, tables ...record.Table) (texts 
 // collectGarbage lets enough time pass for all replaced versions and expired events to go.
 func (w *erasureRig) collectGarbage() { clustertest.Pause(w.t, 150*time.Second) }
 
-// restore replaces the rig's only node with one that is restored from a backup, as the command does it.
+// restore takes a backup, and then replaces the rig's only node with one that is restored from an earlier one.
 func (w *erasureRig) restore(t *testing.T, location, backupID string) {
 	clustertest.TakeBackup(t, w.Node.Node, backup.Job{Archive: location})
+	w.restoreWithoutBackup(t, location, backupID)
+}
+
+// restoreWithoutBackup replaces the rig's only node with one that is restored from a backup, as the command does it.
+func (w *erasureRig) restoreWithoutBackup(t *testing.T, location, backupID string) {
 	w.awaitRegister("erasures.#.missingFrom", "[]")
 	now := w.Now()
 	clustertest.CloseNode(t, w.Node.Node)
@@ -218,6 +224,59 @@ func (w *erasureRig) restore(t *testing.T, location, backupID string) {
 	w.spine = openSpine(t, services, node)
 	w.spines, w.store = []*spine{w.spine}, w.env().Store
 	w.awaitRegister("reapplying", "")
+}
+
+// chooseLostNode sends requests to the control group's leader, and returns the two other nodes. Each shard must have one
+// voter. patient loads a patient who is in a shard of lost, or in another.
+func (w *erasureRig) chooseLostNode() (host, lost *spine, patient func(onLost bool) *lifeNumber) {
+	leads := func(subject string) func(*spine) bool {
+		return func(s *spine) bool { return s.Table().ShardOf(record.Subject(subject)).LocalLeader() != nil }
+	}
+	w.spine = w.spines[slices.IndexFunc(w.spines, leads(record.ControlPrefix))]
+	others := slices.DeleteFunc(slices.Clone(w.spines), leads(record.ControlPrefix))
+	slices.SortFunc(others, func(a, b *spine) int {
+		return len(clustertest.LocalShards(a.Node.Node)) - len(clustertest.LocalShards(b.Node.Node))
+	})
+	host, lost = others[0], others[1]
+	return host, lost, func(onLost bool) *lifeNumber {
+		for {
+			if n := w.newPatient(); leads(n.number)(lost) == onLost {
+				return n
+			}
+		}
+	}
+}
+
+// restoreShardsOf removes a node, closes host, and restores the shards of the first into the directory of the second.
+func (w *erasureRig) restoreShardsOf(
+	t *testing.T, lost, host *spine, location string,
+) (archive.Moment, []cluster.ShardID) {
+	gone, was := clustertest.LocalShards(lost.Node.Node), host.Config()
+	gone = slices.DeleteFunc(gone, func(id cluster.ShardID) bool {
+		return lost.Table().ShardByID(id).LocalLeader() == nil
+	})
+	_ = lost.Close()
+	clustertest.Until(t, "the removal", func() bool {
+		return w.RemoveNode(t.Context(), lost.Identity().Node, true) == nil
+	})
+	clustertest.Until(t, "the host knows of it", func() bool { return len(host.Members()) == 2 })
+	clustertest.CloseNode(t, host.Node.Node)
+	a := clustertest.OpenArchive(t, location, nil)
+	m := clustertest.RestoreOptionsFor(t, a, archive.Choice{}).Moment
+	for _, id := range gone {
+		options := recovery.ShardRestoreOptions{Archive: a, Moment: m, Shard: id, Dir: was.Dir, DiscardNewer: true}
+		clustertest.NoError(t, recovery.RestoreShard(t.Context(), options))
+	}
+	return m, gone
+}
+
+// restart starts a closed node again.
+func (w *erasureRig) restart(t *testing.T, closed *spine) {
+	was := closed.Config()
+	services := api.NewNode()
+	config := clustertest.NetworkConfig(t, filepath.Dir(was.Dir), was.NodeID,
+		clustertest.ListenAt(t, was.Network.PeerAddress))
+	openSpine(t, services, clustertest.StartJoining(t, w.Node.Node, services.Configure(config)))
 }
 
 // mustErase erases a person.

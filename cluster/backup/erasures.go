@@ -149,9 +149,7 @@ func (r *recorder) step(life context.Context, p Plan) error {
 	behind := slices.DeleteFunc(slices.Clone(state.destinations), func(d record.ErasureDestination) bool {
 		return !state.isBehind(d) && !slices.Contains(state.unprotected, d.Archive)
 	})
-	if state.newest > 0 {
-		r.checkIfDue(life, p, state)
-	}
+	r.checkIfDue(life, p, state)
 	if len(behind) > 0 && r.busy.CompareAndSwap(false, true) {
 		s.host.Background.Run(func() {
 			defer r.busy.Store(false)

@@ -12,7 +12,8 @@ import (
 )
 
 // The register of protections is a queue in the control group, in the order of its keys. The [recorder] copies it to
-// each destination, and deletes the entries that all of them have.
+// each destination, and deletes the entries that all of them have in an object before their last. No later object would
+// reveal the loss of the last one, so the recorder checks it, and writes it again from the register.
 
 const (
 	// maxProtections and maxProtectionBytes limit one object in an archive. maxProtections also limits one deletion.
@@ -76,6 +77,7 @@ func (r *recorder) writeProtections(ctx context.Context, at place, d *record.Era
 		if err != nil {
 			return err
 		}
+		d.EarlierProtections, d.EarlierObject = d.Protections, d.LastObject
 		d.Protections, d.LastObject = next, name
 	}
 }
@@ -100,8 +102,8 @@ func trimProtections(r record.Reader, cluster string) (m record.Mutation, _ erro
 			return record.Mutation{}, err
 		}
 		cursor := cursorOf(entry)
-		lacksIt := func(d record.ErasureDestination) bool { return d.Forgotten.IsZero() && d.Protections < cursor }
-		if len(m.Writes) == maxProtections || slices.ContainsFunc(destinations, lacksIt) {
+		needsIt := func(d record.ErasureDestination) bool { return d.Forgotten.IsZero() && d.EarlierProtections < cursor }
+		if len(m.Writes) == maxProtections || slices.ContainsFunc(destinations, needsIt) {
 			break
 		}
 		m.Writes = append(m.Writes, record.Write{Key: entry.Key})

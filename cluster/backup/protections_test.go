@@ -22,7 +22,7 @@ func TestTheRegisterKeepsWhatAnArchiveMayNeed(t *testing.T) {
 		return record.Record{Key: key, Version: 1, Body: body}
 	}
 	having := func(archive, rest string) record.ErasureDestination {
-		return record.ErasureDestination{Archive: archive, Cluster: "c1", Protections: cursorOf(entry(rest))}
+		return record.ErasureDestination{Archive: archive, Cluster: "c1", EarlierProtections: cursorOf(entry(rest))}
 	}
 	forgotten := having("old", "")
 	forgotten.Forgotten = time.Unix(1, 0)

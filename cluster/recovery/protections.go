@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"time"
 
@@ -34,21 +35,38 @@ func (l *LaterChanges) RecordedProtections(
 	return newestOfEach(slices.DeleteFunc(all, func(p record.Protection) bool { return !lacks(p) })), nil
 }
 
-// newestOfEach keeps the newest protection of each record, and sorts them by their keys.
+// newestOfEach keeps the newest protection of each record, and sorts them by their keys. The shared ones follow, because
+// their effect depends on the merges that the others leave. Several with one key may be of different records.
 func newestOfEach(all []record.Protection) []record.Protection {
-	slices.SortStableFunc(all, func(a, b record.Protection) int {
-		byKey := cmp.Or(cmp.Compare(a.Subject, b.Subject), cmp.Compare(a.Table, b.Table), slices.Compare(a.Rest, b.Rest))
-		return cmp.Or(byKey, cmp.Compare(b.Index, a.Index))
-	})
-	return slices.CompactFunc(all, func(a, b record.Protection) bool { return a.Key() == b.Key() })
+	shared := slices.DeleteFunc(slices.Clone(all), func(p record.Protection) bool { return !p.IsShared() })
+	own := slices.DeleteFunc(all, record.Protection.IsShared)
+	sortProtections(own)
+	sortProtections(shared)
+	own = slices.CompactFunc(own, func(a, b record.Protection) bool { return a.Key() == b.Key() })
+	shared = slices.CompactFunc(shared, func(a, b record.Protection) bool { return reflect.DeepEqual(a, b) })
+	return append(own, shared...)
 }
 
-// findRecorded adds the protections that a cluster has recorded after its newest point in time.
-func (l *LaterChanges) findRecorded(ctx context.Context, a *archive.Archive, newest archive.Moment) error {
+// sortProtections sorts by key, and then from the newest to the oldest.
+func sortProtections(all []record.Protection) {
+	slices.SortStableFunc(all, func(a, b record.Protection) int {
+		byKey := cmp.Or(cmp.Compare(a.Subject, b.Subject), cmp.Compare(a.Table, b.Table), slices.Compare(a.Rest, b.Rest))
+		return cmp.Or(byKey, cmp.Compare(b.Index, a.Index), slices.Compare(a.SharedWith, b.SharedWith))
+	})
+}
+
+// findRecorded adds the protections that a cluster has recorded after its newest point in time. No point in time has
+// records for the shared ones, so it adds all of those that follow the restored cut.
+func (l *LaterChanges) findRecorded(
+	ctx context.Context, a *archive.Archive, restored archive.Cut, newest archive.Moment,
+) error {
 	cluster, isCutShort := newest.Backup.Cluster, false
-	found, err := l.RecordedProtections(ctx, a.Cluster(cluster), newest.Cut.Time, func(p record.Protection) bool {
+	found, err := l.RecordedProtections(ctx, a.Cluster(cluster), restored.Time, func(p record.Protection) bool {
 		isTooNew := !l.until.IsZero() && p.Time.After(l.until)
 		isCutShort = isCutShort || isTooNew
+		if p.IsShared() {
+			return !isTooNew && !restored.Has(p)
+		}
 		return !isTooNew && !newest.Cut.Has(p)
 	})
 	if isCutShort {
@@ -77,7 +95,8 @@ func (r RestoreOptions) reapplyBetween(
 ) error {
 	lacks := func(p record.Protection) bool {
 		slot := record.Subject(p.Subject).Slot()
-		return slots.Low <= slot && slot <= slots.High && !from.Has(p) && to.Cut.Has(p)
+		isInSlots := slots.Low <= slot && slot <= slots.High
+		return isInSlots && !p.IsShared() && !from.Has(p) && to.Cut.Has(p) // findRecorded has the shared ones
 	}
 	recorded, err := r.Later.RecordedProtections(ctx, r.Archive.Cluster(to.Backup.Cluster), from.Time, lacks)
 	if err != nil {
@@ -96,16 +115,40 @@ func (r RestoreOptions) reapplyRecorded(ctx context.Context, all []record.Protec
 		if err != nil {
 			return err
 		}
-		if err := r.reapply(table, p.Record(), states); err != nil {
+		if p.IsShared() {
+			err = r.share(table, p, states)
+		} else {
+			err = r.reapply(table, p.Record(), states)
+		}
+		if err != nil {
 			return fmt.Errorf("a recorded protection: %w", err)
 		}
 	}
 	return nil
 }
 
+// share applies a shared protection to each of its subjects.
+func (r RestoreOptions) share(c *TableComparison, p record.Protection, states []*storage.Shard) error {
+	for _, target := range p.Targets() {
+		rule := func(restored *storage.View) (record.Mutation, error) { return c.Share(restored, target) }
+		if err := r.amendSubject(c, target.Key.Subject, states, rule); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// ruleFor returns the function that applies a protection to one of its targets. It is nil if there is none.
+func (c TableComparison) ruleFor(p record.Protection) func(record.Reader, record.Record) (record.Mutation, error) {
+	if p.IsShared() {
+		return c.Share
+	}
+	return c.Reapply
+}
+
 // comparisonOf returns the comparison that can reapply a protection.
 func comparisonOf(tables []TableComparison, p record.Protection) (*TableComparison, error) {
-	at := slices.IndexFunc(tables, func(c TableComparison) bool { return c.Table == p.Table && c.Reapply != nil })
+	at := slices.IndexFunc(tables, func(c TableComparison) bool { return c.Table == p.Table && c.ruleFor(p) != nil })
 	if at < 0 {
 		return nil, fmt.Errorf("%w: it has a protection of table %d", archive.ErrNewer, p.Table)
 	}
@@ -115,17 +158,31 @@ func comparisonOf(tables []TableComparison, p record.Protection) (*TableComparis
 // Lacks reports whether the directory may lack a protection that belongs to one of the given shards, or to any shard if
 // there are none. It compares times, because the end of a log may never have been committed.
 func (r SurvivingState) Lacks(p record.Protection, only []base.ShardID) bool {
-	slot := record.Subject(p.Subject).Slot()
 	return slices.ContainsFunc(r.Shards, func(s SurvivingShard) bool {
 		isChosen := len(only) == 0 || slices.Contains(only, s.Shard)
-		return isChosen && !s.Missing && s.low <= slot && slot <= s.high && !p.Time.Before(s.CompleteTo)
+		return isChosen && !s.Missing && concerns(p, s.low, s.high) && !p.Time.Before(s.CompleteTo)
 	})
 }
 
+// ShardLacks reports whether a shard that is restored on its own to a cut may lack a protection. The shard may lose a
+// merge that precedes a shared protection of another shard, and only their times can be compared.
+func ShardLacks(cut archive.Cut, shard archive.ShardCut, p record.Protection) bool {
+	if slot := record.Subject(p.Subject).Slot(); shard.Low <= slot && slot <= shard.High {
+		return !cut.Has(p)
+	}
+	return concerns(p, shard.Low, shard.High) && !p.Time.Before(cut.Time)
+}
+
+// concerns reports whether any subject of a protection is in a range of slots.
+func concerns(p record.Protection, low, high record.Slot) bool {
+	return slices.ContainsFunc(p.Subjects(), func(s record.Subject) bool { return low <= s.Slot() && s.Slot() <= high })
+}
+
 // ApplyProtections reapplies protections to the shards of a stopped node that have just been recovered, or restored on
-// their own. Every protection must belong to such a shard. It returns the number that changed something.
+// their own. only lists them, and is empty if all have been. It returns the number of records that it has changed.
 func ApplyProtections(
-	ctx context.Context, dir string, keys *sealed.Keyring, all []record.Protection, tables []TableComparison,
+	ctx context.Context, dir string, keys *sealed.Keyring, only []base.ShardID, all []record.Protection,
+	tables []TableComparison,
 ) (count int, err error) {
 	store, err := datadir.OpenStopped(dir, keys)
 	if err != nil {
@@ -138,9 +195,12 @@ func ApplyProtections(
 	}
 	all = newestOfEach(all) // several archives may have the same one
 	for _, id := range store.ShardIDs() {
+		if len(only) > 0 && !slices.Contains(only, base.ShardID(id)) {
+			continue
+		}
 		bounds := store.LookupShard(id).Bounds()
 		own := slices.DeleteFunc(slices.Clone(all), func(p record.Protection) bool {
-			return !bounds.Owns(record.Subject(p.Subject).Slot())
+			return !concerns(p, bounds.Low, bounds.High)
 		})
 		if len(own) == 0 {
 			continue
@@ -148,7 +208,13 @@ func ApplyProtections(
 		reapply := func(group *consensus.Group, state *storage.Shard) error {
 			changed, err := commitProtections(ctx, group, state, own, tables)
 			count += changed
-			return err
+			if err != nil {
+				return err
+			}
+			if len(only) == 0 {
+				return nil
+			}
+			return handOver(ctx, group, state, own)
 		}
 		if err := withGroup(ctx, store, base.ShardID(id), surviving.Identity, reapply); err != nil {
 			return count, fmt.Errorf("shard %d: %w", id, err)
@@ -157,6 +223,7 @@ func ApplyProtections(
 	return count, nil
 }
 
+// commitProtections applies protections to those of their subjects that belong to a shard.
 func commitProtections(
 	ctx context.Context, group *consensus.Group, state *storage.Shard, all []record.Protection, tables []TableComparison,
 ) (count int, _ error) {
@@ -165,19 +232,49 @@ func commitProtections(
 		if err != nil {
 			return count, err
 		}
-		change, err := decide(state, func(v *storage.View) (record.Mutation, error) {
-			return table.Reapply(v, p.Record())
-		})
-		if err != nil {
-			return count, err
+		for _, target := range p.Targets() {
+			if !state.Bounds().Owns(target.Key.Slot()) {
+				continue
+			}
+			change, err := decide(state, func(v *storage.View) (record.Mutation, error) {
+				return table.ruleFor(p)(v, target)
+			})
+			if err != nil {
+				return count, err
+			}
+			if change.IsZero() {
+				continue
+			}
+			if err := commit(ctx, group, state, change); err != nil {
+				return count, err
+			}
+			count++
 		}
-		if change.IsZero() {
-			continue
-		}
-		if err := commit(ctx, group, state, change); err != nil {
-			return count, err
-		}
-		count++
 	}
 	return count, nil
+}
+
+// handOver leaves a note in a shard for each protection that is shared with a subject of another one. That shard is still
+// running, so only the cluster can change it. Every protection must concern the given shard.
+func handOver(ctx context.Context, group *consensus.Group, state *storage.Shard, all []record.Protection) error {
+	isHere := func(s record.Subject) bool { return state.Bounds().Owns(s.Slot()) }
+	for _, p := range all {
+		subjects := p.Subjects()
+		p.SharedWith = slices.DeleteFunc(slices.Clone(p.SharedWith), func(s string) bool {
+			return isHere(record.Subject(s))
+		})
+		if !p.IsShared() {
+			continue
+		}
+		note, err := p.HandoverNote(subjects[slices.IndexFunc(subjects, isHere)])
+		if err != nil {
+			return err
+		}
+		note.Version = 1
+		change := record.Mutation{Subject: note.Key.Subject, Writes: []record.Write{note}}
+		if err := commit(ctx, group, state, change); err != nil {
+			return err
+		}
+	}
+	return nil
 }

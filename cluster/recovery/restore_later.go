@@ -21,7 +21,7 @@ import (
 type LaterChanges struct {
 	// Sources are compared in order: first the restored cluster itself, then its successors.
 	Sources []LaterSource
-	// Recorded has, for each of those clusters by its ID, the protections that follow its newest point in time.
+	// Recorded has, for each of those clusters by its ID, the protections that its newest point in time lacks.
 	Recorded map[string][]record.Protection
 	Tables   []TableComparison
 	// Omissions describe, for the operator, the later data whose protections are not reapplied. Restore adds the shards
@@ -47,6 +47,8 @@ type TableComparison struct {
 	// If set, Reapply returns the part of a change to reapply, and must be idempotent. later is the record's later state.
 	// Its version is 0 if it was deleted, which is detected only in the control group.
 	Reapply func(restored record.Reader, later record.Record) (record.Mutation, error)
+	// If set, Share is like Reapply for a shared protection. The key of later has the subject that receives it.
+	Share func(restored record.Reader, later record.Record) (record.Mutation, error)
 	// Changed and Reapplied are set by Restore.
 	Changed, Reapplied int
 }
@@ -190,15 +192,7 @@ func (r RestoreOptions) compare(
 
 // reapply counts a later version of a record if it differs from the restored one, and reapplies its protection.
 func (r RestoreOptions) reapply(c *TableComparison, now record.Record, states []*storage.Shard) error {
-	cuts, slot := r.Moment.Cut.Shards, now.Key.Subject.Slot()
-	at := slices.IndexFunc(cuts, func(s archive.ShardCut) bool { return s.Low <= slot && slot <= s.High })
-	if at < 0 {
-		return fmt.Errorf("%w: the cut has no shard with slot %d", archive.ErrDamaged, slot)
-	}
-	if states[at] == nil {
-		return nil
-	}
-	made, err := r.amender.apply(states[at], cuts[at].Index, func(restored *storage.View) (record.Mutation, error) {
+	return r.amendSubject(c, now.Key.Subject, states, func(restored *storage.View) (record.Mutation, error) {
 		was, _, err := restored.Get(now.Key)
 		if err != nil || was.Version == now.Version && was.Time == now.Time && bytes.Equal(was.Body, now.Body) {
 			return record.Mutation{}, err
@@ -209,6 +203,21 @@ func (r RestoreOptions) reapply(c *TableComparison, now record.Record, states []
 		}
 		return c.Reapply(restored, now)
 	})
+}
+
+// amendSubject applies a rule to a subject, unless its shard is left out. It counts a change in c.Reapplied.
+func (r RestoreOptions) amendSubject(
+	c *TableComparison, subject record.Subject, states []*storage.Shard, rule func(*storage.View) (record.Mutation, error),
+) error {
+	cuts, slot := r.Moment.Cut.Shards, subject.Slot()
+	at := slices.IndexFunc(cuts, func(s archive.ShardCut) bool { return s.Low <= slot && slot <= s.High })
+	if at < 0 {
+		return fmt.Errorf("%w: the cut has no shard with slot %d", archive.ErrDamaged, slot)
+	}
+	if states[at] == nil {
+		return nil
+	}
+	made, err := r.amender.apply(states[at], cuts[at].Index, rule)
 	if made {
 		c.Reapplied++
 	}

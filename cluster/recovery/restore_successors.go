@@ -37,7 +37,7 @@ func FindLater(
 			own = newest
 		}
 	}
-	if err := later.findRecorded(ctx, a, own); err != nil {
+	if err := later.findRecorded(ctx, a, m.Cut, own); err != nil {
 		return nil, err
 	}
 	end := later.ranUntil(own)
@@ -62,7 +62,7 @@ func FindLater(
 		switch alongside := first.Time.Before(end) || created.Add(forkTolerance).Before(end); {
 		case descends && !alongside, slices.Contains(confirmed, first.Cluster):
 			later.Sources = append(later.Sources, LaterSource{newest, slices.MinFunc([]time.Time{created, end}, time.Time.Compare)})
-			if err := later.findRecorded(ctx, a, newest); err != nil {
+			if err := later.findRecorded(ctx, a, m.Cut, newest); err != nil {
 				return nil, err
 			}
 			end = later.ranUntil(newest)

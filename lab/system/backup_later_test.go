@@ -67,7 +67,7 @@ func TestRestoreKeepsLaterProtections(t *testing.T) {
 		{"--exactly=false", "R", 1, 403, []string{"eps:dispensing", "736253002", "200000000901"}, []string{"gone", "eps:prescribing", "736373009", "200000000902", "newcomer", "vertebra:load"}},
 	} {
 		output := w.must("backup", "restore", folder, "--backup", before, "--data", filepath.Join(dir, c.flag), "--node-id", "n1", "--dc", "dc1", c.flag)
-		if reported := regexp.MustCompile(`(?s)people +1 +restrictions: 1\n.*opt-outs: 1\n.*applications +3 +keys and rights taken away: 2\n`).MatchString(output); reported != (c.optOuts == 1) || strings.Contains(output, "9990000042") {
+		if reported := regexp.MustCompile(`(?s)people +1 +restrictions[a-z, ]*: 1\n.*opt-outs: 1\n.*applications +3 +keys and rights taken away: 2\n`).MatchString(output); reported != (c.optOuts == 1) || strings.Contains(output, "9990000042") {
 			t.Errorf("%s says\n%s", c.flag, output)
 		}
 		if strings.Contains(output, "does not apply the erasures of a successor") != (c.flag == "--exactly") {

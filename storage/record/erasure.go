@@ -67,6 +67,10 @@ type ErasureDestination struct {
 	// LastObject names the object that holds it.
 	Protections string `json:"protections,omitempty"`
 	LastObject  string `json:"lastObject,omitempty"`
+	// EarlierProtections and EarlierObject are their values before LastObject was written. The register keeps the later
+	// entries, so that it can be written again.
+	EarlierProtections string `json:"earlierProtections,omitempty"`
+	EarlierObject      string `json:"earlierObject,omitempty"`
 	// Problem is the error of the last attempt to write to the archive.
 	Problem string `json:"problem,omitempty"`
 	// If set, Forgotten is when an operator declared the archive gone. A later backup there undoes that.

@@ -1,9 +1,11 @@
 package service
 
 import (
-	"crypto/sha256"
+	"slices"
 	"time"
 
+	"vertebra/api/fhir"
+	"vertebra/api/framework/people"
 	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
@@ -13,6 +15,8 @@ import (
 // A change is a protection if a restore to the moment before it would reapply any of it. Its transaction leaves a note,
 // from which the retention service copies the record to the register in the control group. The backup service copies
 // the register to the archives. The change itself thus waits for neither.
+//
+// A merge leaves a note too, because it extends the protections of each number to the others; see [Sharing].
 type ProtectedTables map[record.Table]RecordType
 
 // Protected selects the record types that have a Protection.
@@ -26,24 +30,53 @@ func Protected(types ...RecordType) ProtectedTables {
 	return tables
 }
 
-// Note adds a note to a transaction for each of its writes that is a protection. It requires versions.Release11.
-func (p ProtectedTables) Note(tx *txn.Tx, now time.Time) error {
+// Note adds a note to a transaction for each of its writes that is a protection or a merge. patients describes its writes
+// of Patients. It requires versions.Release11.
+func (p ProtectedTables) Note(tx *txn.Tx, now time.Time, patients ...people.Change) error {
+	if createsNewIdentity(tx) {
+		// Its protections are copies, which are lost only together with its Patient. Recording them just after the end of
+		// the former identity would link the two numbers.
+		return nil
+	}
 	for _, w := range tx.Pending().Writes {
+		// Most writes of a Patient take nothing away, which this shows without a read.
+		if w.Key.Table == record.Demographics && !slices.ContainsFunc(patients, changesAccess) {
+			continue
+		}
 		protects, err := p.protects(tx.Untracked(), w)
 		if err != nil {
 			return err
 		}
-		if !protects {
-			continue
+		if protects {
+			putNote(tx, w.Key, now)
 		}
-		body := append([]byte{byte(w.Key.Table)}, w.Key.Rest...)
-		digest := sha256.Sum256(body) // the body may be too long for a key
-		key := record.Key{Subject: w.Key.Subject, Table: record.Protections, Rest: string(digest[:16])}
-		if _, isNoted := tx.Tracked(key); !isNoted {
-			tx.Put(record.Write{Key: key, Body: body, Postings: []record.Posting{record.Due(now)}})
+	}
+	for i := range patients {
+		was, is := patients[i].Before.Status, patients[i].After.Status
+		if _, merged := is.Merge(); merged && is != was {
+			putNote(tx, record.Key{Subject: record.Subject(patients[i].Number), Table: people.MergeListTable}, now)
 		}
 	}
 	return nil
+}
+
+// createsNewIdentity reports whether a transaction creates the Patient of a new identity.
+func createsNewIdentity(tx *txn.Tx) bool {
+	link := people.FormerIdentityKey(fhir.Number(tx.Subject()))
+	return slices.ContainsFunc(tx.Pending().Writes, func(w record.Write) bool { return w.Key == link })
+}
+
+// changesAccess reports whether a write changes the status or the confidentiality of an existing Patient.
+func changesAccess(c people.Change) bool {
+	return c.Before.ID != 0 && c.Before.AccessStatus != c.After.AccessStatus
+}
+
+// putNote adds a note of a record to a transaction that has none.
+func putNote(tx *txn.Tx, of record.Key, now time.Time) {
+	note := record.ProtectionNote(of, now)
+	if _, isNoted := tx.Tracked(note.Key); !isNoted {
+		tx.Put(note)
+	}
 }
 
 // protects reports whether a write is a protection. before is the snapshot of its transaction.
@@ -60,34 +93,4 @@ func (p ProtectedTables) protects(before record.Reader, w record.Write) (bool, e
 // canReapply reports whether a Protection accepts a version. A deletion counts only in the control group.
 func canReapply(later record.Record) bool {
 	return later.Version != 0 || later.Key.Subject.Slot() == record.ControlSlot
-}
-
-// Noted returns the JSON of the record.Protection to register for a note, or nil if there is none. It has the current
-// version of the record, which includes the noted change unless a later one has undone it.
-func (p ProtectedTables) Noted(r record.Reader, key record.Key) ([]byte, error) {
-	note, found, err := r.Get(key)
-	if err != nil || !found {
-		return nil, err
-	}
-	if len(note.Body) == 0 {
-		return nil, txn.ErrCorrupt
-	}
-	noted := record.Key{Subject: key.Subject, Table: record.Table(note.Body[0]), Rest: string(note.Body[1:])}
-	later, found, err := r.Get(noted)
-	if err != nil {
-		return nil, err
-	}
-	if !found {
-		later = record.Record{Index: note.Index, Time: note.Time}
-	}
-	later.Key = noted
-	if !canReapply(later) {
-		return nil, nil
-	}
-	if reduce := p[noted.Table].ReapplyReads; reduce != nil {
-		if later, err = reduce(later); err != nil {
-			return nil, err
-		}
-	}
-	return record.EncodeProtection(later)
 }

@@ -15,6 +15,7 @@ type RecordType struct {
 	// Description names the records in the plural, for operators and the back office.
 	Description string
 	// Internal is set instead of Table and Description for tables that no client or operator sees, and gives the reason.
+	// With Reapply, Table is set too.
 	Internal string
 
 	// Retention says how long the records are kept, and what the erasure of a person does to them. It must be stated.
@@ -42,6 +43,8 @@ type RecordType struct {
 	Reapplied string
 	// If set, ReapplyReads reduces a record to the part that Reapply reads, so that an archive gains nothing else with it.
 	ReapplyReads func(record.Record) (record.Record, error)
+	// If set, Sharing extends the protection to all NHS numbers of a patient. It requires Reapply.
+	Sharing *Sharing
 }
 
 // RecallSource describes how a recall reads a table.

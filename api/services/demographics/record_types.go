@@ -22,7 +22,8 @@ func (s *server) recordTypes() []service.RecordType {
 			AfterUnmerge: dropInheritedDeaths,
 		},
 		Visibility: Visibility(), Export: Exported(), Part: recordPart(), Kinds: s.kinds(),
-		Reapply: restrictAgain, Reapplied: "restrictions", ReapplyReads: onlySecurity,
+		Reapply: protectAgain, Reapplied: "restrictions, invalidations and unmerges", ReapplyReads: onlyAccessStatus,
+		Sharing: &service.Sharing{Protects: concealsPatient, Apply: protectAgain},
 	}, {
 		Table: people.MergeListTable, Description: "merges of numbers",
 		Retention: service.KeptForEver("an old number must keep leading to its patient"),

@@ -140,29 +140,6 @@ func (s Seed) ReadMergedSecurity(tx *txn.Tx, n fhir.Number) (people.Security, er
 	return standing.Security, err
 }
 
-// restrictAgain is the service.Protection of a Patient.
-func restrictAgain(tx *txn.Tx, later record.Record) error {
-	standing, err := people.AccessStatusOf(later)
-	if err != nil {
-		return err
-	}
-	if standing.Security == people.Unrestricted {
-		return nil // every write of a Patient asks, so the usual case reads nothing
-	}
-	return Restrict(tx, fhir.Number(later.Key.Subject), standing.Security)
-}
-
-// onlySecurity reduces a stored Patient to what restrictAgain reads.
-func onlySecurity(rec record.Record) (record.Record, error) {
-	standing, err := people.AccessStatusOf(rec)
-	if err != nil {
-		return record.Record{}, err
-	}
-	rec.Body = nil
-	rec.Attributes, err = people.Attributes{AccessStatus: people.AccessStatus{Security: standing.Security}}.Bytes()
-	return rec, err
-}
-
 // Restrict raises a patient's confidentiality to at least the given level. It ignores an unknown number.
 func Restrict(tx *txn.Tx, n fhir.Number, as people.Security) error {
 	rec, found, err := tx.Get(people.Key(n))

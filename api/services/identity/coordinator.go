@@ -25,7 +25,7 @@ func (c Config) NewCoordinator(env *service.Env) service.Module {
 	s := newServer(c, env)
 	return service.Module{
 		Name:    Coordinator,
-		Records: recordTypes(),
+		Records: c.recordTypes(),
 		Storage: service.Storage{Backfills: []service.Backfill{
 			{Name: "merged-deaths", Table: record.Demographics, Update: backfillDeath},
 		}},

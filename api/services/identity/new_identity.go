@@ -85,7 +85,7 @@ func (p procedure) newIdentitySteps() []step {
 		return nil
 	}
 	commit := func(tx *txn.Tx, now time.Time) error {
-		if err := cmp.Or(requireAsPlanned(tx, ""), op.requireDeath(tx), op.requireSameNumbers(tx)); err != nil {
+		if err := cmp.Or(requireReplaceable(tx), op.requireDeath(tx), op.requireSameNumbers(tx)); err != nil {
 			return err
 		}
 		return cmp.Or(p.invalidateNumber(tx, now), fence(tx, now))

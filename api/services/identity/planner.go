@@ -37,6 +37,8 @@ type number struct {
 	decision             people.Decision
 	listVersion          uint64
 	notDuplicate         []fhir.Number
+	// lostNewIdentity means that a restore has lost the new identity of this former one.
+	lostNewIdentity bool
 }
 
 // person holds all numbers of a patient, starting with the one that the request names.
@@ -81,20 +83,24 @@ func (p *planner) read(ctx context.Context, n fhir.Number, name string) (all per
 		decision, decisionErr := people.DecisionOf(r, h.Number)
 		list, listErr := people.MergeListOf(r, h.Number)
 		others, othersErr := people.NotDuplicates(r, h.Number)
+		lost, lostErr := lacksNewIdentity(r, h.Number)
 		if l.Operation != "" {
 			return busy()
 		}
-		all = append(all, number{h, bytes.Clone(patient.Body), patient.Version, version, decision, list.Version, others})
+		all = append(all, number{
+			h, bytes.Clone(patient.Body), patient.Version, version, decision, list.Version, others, lost,
+		})
 		p.seen = append(p.seen, all[len(all)-1])
 		if !slices.Contains(p.op.numbers(), h.Number) {
 			p.op.Locks = append(p.op.Locks, plannedLock{h.Number, version})
 		}
-		return cmp.Or(lockErr, patientErr, decisionErr, listErr, othersErr)
+		return cmp.Or(lockErr, patientErr, decisionErr, listErr, othersErr, lostErr)
 	})
 	switch err = ignoreCircle(err); {
 	case err != nil:
 	case !all[0].Known:
 		err = rest.Error(404, "not-found", "No patient has the NHS number in "+name)
+	case p.repeatsNewIdentity(all):
 	case all[0].decision.IsFinal():
 		err = rest.BusinessRule("The NHS number in " + name + " has been invalidated for good")
 	case all.survivor().decision.Kind == people.DecidedErasure && p.op.Kind != kindUnmerge:
@@ -106,10 +112,17 @@ func (p *planner) read(ctx context.Context, n fhir.Number, name string) (all per
 // readValid is like read, but requires a surviving record that has not been invalidated.
 func (p *planner) readValid(ctx context.Context, n fhir.Number, name string) (person, error) {
 	all, err := p.read(ctx, n, name)
-	if s := all.survivor(); err == nil && (!s.Known || s.Invalidated) {
+	survivor := all.survivor()
+	isValid := survivor.Known && !survivor.Invalidated
+	if err == nil && !isValid && !p.repeatsNewIdentity(all) {
 		err = rest.BusinessRule("The NHS number in " + name + " has been invalidated, or leads to no valid record")
 	}
 	return all, err
+}
+
+// repeatsNewIdentity reports whether the operation replaces a new identity that a restore has lost.
+func (p *planner) repeatsNewIdentity(all person) bool {
+	return p.op.Kind == kindNewIdentity && all.survivor().lostNewIdentity
 }
 
 // mergedAlready returns the error for a merged number where an operation needs a surviving one.

@@ -71,7 +71,7 @@ type server struct {
 }
 
 func newServer(c Config, env *service.Env) *server {
-	erasable := slices.DeleteFunc(c.Records.With(nil, recordTypes()...), func(t service.DeclaredType) bool {
+	erasable := slices.DeleteFunc(c.Records.With(nil, c.recordTypes()...), func(t service.DeclaredType) bool {
 		return t.Retention.Erasure != service.ErasureDeletes
 	})
 	c.Records = c.Records.Personal()
@@ -98,15 +98,18 @@ func (c Config) New(env *service.Env) service.Module {
 }
 
 // recordTypes declares the service's tables.
-func recordTypes() []service.RecordType {
-	// These stay with their NHS number, and a restore reports their effects.
-	return []service.RecordType{service.InternalTables(
-		"the back office's procedures, such as merges, and its notes",
-		record.IdentityOperations, record.IdentityNotes).Kept(service.Retention{
-		Period: "procedures 30 days; notes for ever", Why: "later decisions depend on earlier ones",
-		Erasure: service.ErasureDeletes,
-		Remains: "the NHS number: in procedures for 30 days, and in the notes about other patients for ever",
-	}), ordering.RecordType(), {
+func (c Config) recordTypes() []service.RecordType {
+	return []service.RecordType{{
+		// These stay with their NHS number.
+		Table: record.IdentityNotes, Auxiliary: []record.Table{record.IdentityOperations},
+		Internal: "the back office's procedures, such as merges, and its notes",
+		Retention: service.Retention{
+			Period: "procedures 30 days; notes for ever", Why: "later decisions depend on earlier ones",
+			Erasure: service.ErasureDeletes,
+			Remains: "the NHS number: in procedures for 30 days, and in the notes about other patients for ever",
+		},
+		Reapply: c.hideFormerIdentity, Reapplied: "former identities",
+	}, ordering.RecordType(), {
 		Table: record.LegalHolds, Description: "legal holds",
 		Retention: service.Retention{Period: "until released", Why: "the case decides", Erasure: service.ErasureDeletes},
 		Life: &service.LifeEvents{

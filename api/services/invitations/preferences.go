@@ -172,6 +172,12 @@ func (p preferences) response(n fhir.Number) fhir.Response {
 	return fhir.Response{Status: 200, Header: map[string]string{"Etag": fhir.ETag(p.Version)}, Body: consent.JSON()}
 }
 
+// holdsRefusal reports whether stored preferences decline any invitation.
+func holdsRefusal(rec record.Record) (bool, error) {
+	p, err := table.Value(rec)
+	return len(p.Declined) > 0, err
+}
+
 // reapplyRefusals is the Protection that keeps the refusals that are newer than a restored backup.
 func reapplyRefusals(tx *txn.Tx, later record.Record) error {
 	if len(later.Body) == 0 { // a deletion or a guard
@@ -181,7 +187,7 @@ func reapplyRefusals(tx *txn.Tx, later record.Record) error {
 	if err != nil {
 		return err
 	}
-	p, _, err := table.Get(tx.Untracked(), later.Key)
+	p, _, err := table.Get(tx, later.Key)
 	before := len(p.Declined)
 	p.decline(newest.Declined...)
 	if err == nil && len(p.Declined) > before {

@@ -16,5 +16,6 @@ func recordTypes() []service.RecordType {
 			Protect: carryPreferences, Carry: carryPreferences, Release: releasePreferences,
 		},
 		Reapply: reapplyRefusals, Reapplied: "declined invitations",
+		Sharing: &service.Sharing{Protects: holdsRefusal, Apply: reapplyRefusals},
 	}}
 }

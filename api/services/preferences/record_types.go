@@ -18,5 +18,6 @@ func recordTypes() []service.RecordType {
 		},
 		Visibility: Visibility(), Part: recordPart(),
 		Reapply: reapplyOptOut, Reapplied: "opt-outs",
+		Sharing: &service.Sharing{Protects: holdsOptOut, Apply: shareOptOut},
 	}}
 }

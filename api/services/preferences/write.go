@@ -1,6 +1,9 @@
 package preferences
 
 import (
+	"bytes"
+	"crypto/sha256"
+	"math"
 	"slices"
 	"time"
 
@@ -163,6 +166,28 @@ func reapplyOptOut(tx *txn.Tx, later record.Record) error {
 		record.Write{Key: id.key(), Version: 1, Body: []byte(later.Key.Subject)},
 	)
 	return nil
+}
+
+// holdsOptOut reports whether a stored Consent opts out.
+func holdsOptOut(rec record.Record) (bool, error) {
+	optedOut, _, err := attributesOf(rec)
+	return optedOut, err
+}
+
+// shareOptOut copies the opt-out of another of the patient's NHS numbers to the transaction's subject.
+func shareOptOut(tx *txn.Tx, later record.Record) error {
+	f, original, err := formOf(later)
+	if err != nil {
+		return err
+	}
+	// Every node that restores the shard must choose the same ID.
+	seed := sha256.Sum256([]byte(string(original) + string(tx.Subject())))
+	id, err := NewID(bytes.NewReader(seed[:]), tx.Subject())
+	if err != nil {
+		return err
+	}
+	copied := Update{form: f.forNumber(fhir.Number(tx.Subject()))}
+	return addOptOut(tx, copied, id, math.MaxInt64, time.UnixMicro(later.Time))
 }
 
 // Replay returns the response to a retry, with the version that the original request wrote.

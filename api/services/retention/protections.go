@@ -15,7 +15,7 @@ import (
 func protectionsType() service.RecordType {
 	const reason = "restrictions, opt-outs and revocations on their way to the backups"
 	return service.InternalTables(reason, record.Protections).Kept(service.Retention{
-		Period: "until every backup destination has them", Why: "a restore must apply them again",
+		Period: "until every backup destination has them and a later one", Why: "a restore must apply them again",
 		Erasure: service.ErasureLeaves,
 		Remains: "a recent one, with the NHS number, until the background pass",
 		Traces:  []service.Trace{{Table: record.Protections, Erase: eraseProtection}},
@@ -38,26 +38,19 @@ func eraseProtection(tx *txn.Tx, rec record.Record, erased func(string) bool, _ 
 }
 
 // noteProtections is the OnMutation hook.
-func (s *server) noteProtections(tx *txn.Tx, _ []people.Change, now time.Time) error {
+func (s *server) noteProtections(tx *txn.Tx, patients []people.Change, now time.Time) error {
 	if !s.env.Supports(versions.Release11) {
 		return nil
 	}
-	return s.protected.Note(tx, now)
+	return s.protected.Note(tx, now, patients...)
 }
 
-// protectionTask appends a noted protection to the register, and deletes the note. A repeat appends it again, which a
-// restore ignores.
+// protectionTask does the work of a note, and deletes it.
 func (s *server) protectionTask(r record.Reader, key record.Key, _ time.Time) (service.Job, error) {
-	entry, err := s.protected.Noted(r, key)
-	register := txn.Repeatable(func(tx *txn.Tx) error {
-		tx.Append(record.Key{Subject: record.ProtectionRegister, Table: record.Protections}, entry)
-		return nil
-	})
+	work, err := s.protected.Work(r, key)
 	return func(ctx context.Context) service.Timer {
-		if entry != nil {
-			if err := s.env.Store.Update(ctx, record.ProtectionRegister, register); err != nil {
-				return retry(err)
-			}
+		if err := work(ctx, s.env.Store); err != nil {
+			return retry(err)
 		}
 		return func(tx *txn.Tx, key record.Key, _ time.Time) error {
 			tx.Delete(key)

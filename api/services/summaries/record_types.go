@@ -18,5 +18,7 @@ func recordTypes(kind service.RecordKind) []service.RecordType {
 		},
 		Visibility: Visibility(), Part: recordPart(),
 		Kinds: []service.RecordKind{kind}, Sections: []service.Section{searchSection()},
+		Reapply: refuseAgain, Reapplied: "refusals", ReapplyReads: onlyPermission,
+		Sharing: &service.Sharing{Protects: holdsRefusal, Apply: refuseAgain},
 	}}
 }

@@ -17,22 +17,32 @@ func (c Cluster) erasureName(e record.Erasure) string {
 
 // PutErasure records an erasure, and replaces a corrupt record of it. Pruning never removes it.
 func (c Cluster) PutErasure(ctx context.Context, e record.Erasure) error {
-	name := c.erasureName(e)
-	if err := c.archive.putJSON(ctx, name, e); !errors.Is(err, ErrExists) {
-		return err
-	}
-	if intact, err := c.HasErasure(ctx, e); intact || err != nil {
-		return err
-	}
-	if err := c.archive.store.remove(ctx, name); err != nil {
-		return fmt.Errorf("replacing the corrupt %s: %w", name, err)
-	}
-	return c.archive.putJSON(ctx, name, e)
+	return c.archive.putOrRepair(ctx, c.erasureName(e), e)
 }
 
 // HasErasure reports whether the record of an erasure exists and has the right checksum. Its key may have been retired.
 func (c Cluster) HasErasure(ctx context.Context, e record.Erasure) (bool, error) {
-	_, err := c.archive.get(ctx, c.erasureName(e))
+	return c.archive.isIntact(ctx, c.erasureName(e))
+}
+
+// putOrRepair writes an object with a name that determines its content. It keeps an intact one, and replaces a corrupt
+// one.
+func (a *Archive) putOrRepair(ctx context.Context, name string, value any) error {
+	if err := a.putJSON(ctx, name, value); !errors.Is(err, ErrExists) {
+		return err
+	}
+	if intact, err := a.isIntact(ctx, name); intact || err != nil {
+		return err
+	}
+	if err := a.store.remove(ctx, name); err != nil {
+		return fmt.Errorf("replacing the corrupt %s: %w", name, err)
+	}
+	return a.putJSON(ctx, name, value)
+}
+
+// isIntact reports whether an object exists and has the right checksum.
+func (a *Archive) isIntact(ctx context.Context, name string) (bool, error) {
+	_, err := a.get(ctx, name)
 	if err != nil && !IsUnreadable(err) {
 		return false, err
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"path"
 	"slices"
@@ -26,17 +25,27 @@ type protectionsObject struct {
 // digest of the content. previous is the name that the last call has returned, if any.
 func (c Cluster) PutProtections(ctx context.Context, previous string, some []record.Protection) (string, error) {
 	newest := slices.MaxFunc(some, func(a, b record.Protection) int { return a.Time.Compare(b.Time) })
-	content, err := json.Marshal(protectionsObject{previous, some})
+	object := protectionsObject{previous, some}
+	content, err := json.Marshal(object)
 	if err != nil {
 		return "", err
 	}
 	digest := sha256.Sum256(content)
 	name := fmt.Sprintf("%s-%x", newest.Time.UTC().Format(idTime), digest[:16])
-	_, err = c.archive.put(ctx, path.Join(c.protectionsFolder(), name), content)
-	if errors.Is(err, ErrExists) { // an earlier attempt wrote it
-		return name, nil
+	return name, c.archive.putOrRepair(ctx, path.Join(c.protectionsFolder(), name), object)
+}
+
+// HasLostProtections reports whether an object that PutProtections has written is missing or corrupt. It ignores one
+// that may have been pruned, because it precedes the newest backup.
+func (c Cluster) HasLostProtections(ctx context.Context, name string, backedUp time.Time) (bool, error) {
+	if isWellBefore(timeOfID(name), backedUp) {
+		return false, nil
 	}
-	return name, err
+	intact, err := c.archive.isIntact(ctx, path.Join(c.protectionsFolder(), name))
+	if err != nil {
+		return false, err
+	}
+	return !intact, nil
 }
 
 // Protections returns the recorded protections that a point in time may lack, and some that it has. It reports each

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"vertebra/api"
+	"vertebra/cluster"
 	"vertebra/cluster/backup/archive"
 	"vertebra/cluster/recovery"
 	"vertebra/storage/record"
@@ -32,19 +33,19 @@ func (r *restoreOptions) findShardProtections(ctx context.Context) ([]record.Pro
 	if r.exactly || at < 0 { // the restore itself rejects an unknown shard
 		return nil, nil
 	}
-	lacks := func(p record.Protection) bool {
-		slot := record.Subject(p.Subject).Slot()
-		return cut.Shards[at].Low <= slot && slot <= cut.Shards[at].High && !cut.Has(p)
-	}
+	lacks := func(p record.Protection) bool { return recovery.ShardLacks(cut, cut.Shards[at], p) }
 	return findProtections(ctx, r.Stdout, r.Archive.Cluster(r.Moment.Backup.Cluster), cut.Time, lacks)
 }
 
-// applyProtections reapplies protections in shards that have just been recovered or restored.
-func applyProtections(ctx context.Context, out io.Writer, dir string, keys *sealed.Keyring, all []record.Protection) error {
+// applyProtections reapplies protections in shards that have just been recovered or restored. only lists them, and is
+// empty if all have been.
+func applyProtections(
+	ctx context.Context, out io.Writer, dir string, keys *sealed.Keyring, only []cluster.ShardID, all []record.Protection,
+) error {
 	if len(all) == 0 {
 		return nil
 	}
-	count, err := recovery.ApplyProtections(ctx, dir, keys, all, api.Comparisons(time.Now()))
+	count, err := recovery.ApplyProtections(ctx, dir, keys, only, all, api.Comparisons(time.Now()))
 	if err != nil {
 		return fmt.Errorf("cannot reapply the later protections, so repeat the command before you start the node: %w", err)
 	}

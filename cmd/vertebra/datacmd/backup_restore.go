@@ -1,6 +1,7 @@
 package datacmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -293,7 +294,7 @@ func (r *restoreOptions) whole(ctx context.Context) error {
 	}
 	_, err = fmt.Fprintf(r.Stdout, `%s %s
 Restrictions, opt-outs and revocations after %s are undone: reapply them before you admit clients.
-Later merges, invalidations and new identities are undone too, and ended subscriptions are back: repeat those changes.
+Later merges and new NHS numbers are lost like other writes. Ended subscriptions are back: end them again.
 Tokens and sessions have ended. No webhook is called until: vertebra events webhook resume
 No backups are taken until: vertebra backup schedule
 `, r.NodeID, next, archive.Stamp(r.Until()))
@@ -388,8 +389,8 @@ func printUndone(out io.Writer, compared []recovery.TableComparison) {
 		if kind.Reapplied != "" {
 			again = fmt.Sprintf("%s: %d", kind.Reapplied, compared[i].Reapplied)
 		}
-		if compared[i].Changed > 0 {
-			fmt.Fprintf(table, "%s\t%d\t%s\n", kind.Description, compared[i].Changed, again)
+		if compared[i].Changed > 0 || compared[i].Reapplied > 0 {
+			fmt.Fprintf(table, "%s\t%d\t%s\n", cmp.Or(kind.Description, kind.Internal), compared[i].Changed, again)
 		}
 	}
 	_ = table.Flush() // the caller's next write reports the error
@@ -411,7 +412,7 @@ func (r *restoreOptions) oneShard(ctx context.Context) (err error) {
 		DryRun: r.dryRun, DiscardNewer: r.exactly,
 	})
 	if err == nil && !r.dryRun {
-		err = applyProtections(ctx, r.Stdout, r.Dir, r.Keys, protections)
+		err = applyProtections(ctx, r.Stdout, r.Dir, r.Keys, []cluster.ShardID{cluster.ShardID(r.shard)}, protections)
 	}
 	if err == nil && !r.dryRun {
 		err = applyErasures(ctx, r.Stdout, recovery.ErasureOptions{

@@ -85,7 +85,7 @@ func RecoverCommand(p *cli.Program) *cobra.Command {
 			err = recovery.Recover(ctx, data, keys, node.AuditDir)
 		}
 		if err == nil {
-			err = applyProtections(ctx, p.Stdout, data, keys, protections)
+			err = applyProtections(ctx, p.Stdout, data, keys, ids, protections)
 		}
 		if err == nil {
 			err = applyErasures(ctx, p.Stdout, recovery.ErasureOptions{Dir: data, Keys: keys, Shards: ids, Found: erasures})
