@@ -284,7 +284,12 @@ func (p *planner) handOver(
 			return err
 		})
 	}
-	return transfers.Wait()
+	err := transfers.Wait()
+	if errors.Is(err, base.ErrStep) { // a leader rightly refuses while the preferred node has a poor link
+		p.log.Info("leadership stays away from its preferred node; will retry", "reason", err)
+		return nil
+	}
+	return err
 }
 
 // storeFirst writes the first placement into the control group, once.

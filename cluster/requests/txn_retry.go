@@ -96,14 +96,16 @@ func (d *Txn) reroute(ctx context.Context, moved *time.Time) error {
 }
 
 // backOff waits until the transaction may run again. The likely cause of a first conflict is a stale view rather than
-// contention, so that needs no pause.
+// contention, and that of a first unknown outcome is a new leader, so those need no pause.
 func (d *Txn) backOff(ctx context.Context, step nextStep, attempts int) error {
 	if attempts >= maxTxnAttempts {
 		return base.Retry(base.ErrContended, time.Second)
 	}
-	if step == stepRepeat {
+	switch {
+	case attempts == 1:
+	case step == stepRepeat:
 		d.Shard.Host.Pause(ctx, readtrace.Election, rand.N(maxTxnBackoff), nil)
-	} else if attempts > 1 {
+	default:
 		d.Shard.Host.Pause(ctx, readtrace.Conflict, rand.N(pacing.Backoff(minTxnBackoff, maxTxnBackoff, attempts-2)), nil)
 	}
 	if ctx.Err() != nil {

@@ -18,35 +18,38 @@ import (
 // could continue once it had lost its lease, but its reads would then go to another data centre. The leader instead hands
 // the shard over to a voter that reaches both. All of this is policy, and cannot make a read stale.
 
+// surveyLead is how long before a holder is in doubt the voters are asked about it, so that their reports are there by then.
+const surveyLead = 40 * time.Millisecond
+
 // watchHolders hands a shard that this node leads over if that would save a member's lease. It returns how soon it needs
 // to be called again.
 func (w *leaderWatch) watchHolders(ctx context.Context, r *Replica) (soonest time.Duration) {
 	soonest = Tick
-	var doubted []string
+	var quiet []string
 	for _, member := range r.Group().Membership.Members().Servers {
 		server := string(member.ID)
 		if server == r.Server {
 			continue
 		}
 		late := w.lateness(server)
-		untilDoubt := -reach.DoubtLead - late
+		untilSurvey := -reach.DoubtLead - surveyLead - late
 		switch {
-		case untilDoubt >= Tick, late > incidentTime, !r.AsLeader.Gate.wantsLease(member.ID):
-		case untilDoubt > 0:
-			soonest = min(soonest, untilDoubt)
-		case w.doubts(server):
-			doubted = append(doubted, server)
+		case untilSurvey >= Tick, late > incidentTime, !r.AsLeader.Gate.wantsLease(member.ID):
+		case untilSurvey > 0:
+			soonest = min(soonest, untilSurvey)
+		default:
+			quiet = append(quiet, server)
 		}
 	}
-	if len(doubted) == 0 || !r.AsLeader.aroundCut.MayBegin(w.uptime()) {
+	if len(quiet) == 0 || !r.AsLeader.aroundCut.MayBegin(w.uptime()) {
 		return soonest
 	}
 	w.doubtsHolder = true
-	voters := w.survey.add(r.Shard, doubted...)
+	voters := w.survey.add(r.Shard, quiet...)
 	slices.SortFunc(voters, func(a, b string) int { return cmp.Compare(rankOf(a, r.ID), rankOf(b, r.ID)) })
 	for _, voter := range voters {
-		for _, member := range doubted {
-			if w.hearsBetter(r, voter, member) {
+		for _, member := range quiet {
+			if w.doubts(member) && w.hearsBetter(r, voter, member) {
 				w.handOver(ctx, r, voter, member)
 				return soonest
 			}

@@ -177,14 +177,23 @@ func (v *survey) poll(server string) {
 			return
 		}
 		v.fetch(server, req)
-		pause := Tick
-		if v.host.failover.verdict().urgent {
-			pause = surveyPause
-		}
-		if !pacing.SleepOn(v.host.Background.Ctx, v.host.Clock.Base, pause) {
+		if !v.pause() {
 			return
 		}
 	}
+}
+
+// pause waits for a tick, or only for surveyPause once an incident is urgent. It returns false if the node closes.
+func (v *survey) pause() bool {
+	for range Tick / surveyPause {
+		if !pacing.SleepOn(v.host.Background.Ctx, v.host.Clock.Base, surveyPause) {
+			return false
+		}
+		if v.host.failover.verdict().urgent {
+			break
+		}
+	}
+	return true
 }
 
 // nextRequest returns the request for a node. If that names no shard, it ends the polling.
