@@ -128,9 +128,10 @@ func TestSummaryKeepsMedicinesAndTheirDoses(t *testing.T) {
 		} {
 			has(path, "Amoxicillin")
 		}
+		dose := gjson.Get(prescriptionMessage(t, "order.json"), "entry.1.resource.dosageInstruction.0.text").Str
 		s.load(patient.line("R", "", ""))
-		has(recordPath+self+"/$summary", "Amoxicillin 250mg capsules; Directions withheld")
+		has(recordPath+self+"/$summary", "Amoxicillin 250mg capsules; "+dose)
 		s.load(patient.line("V", "", ""))
-		has(recordPath+self+"/$everything?_type=MedicationRequest", "Directions withheld")
+		has(recordPath+self+"/$everything?_type=MedicationRequest", dose)
 	})
 }

@@ -62,14 +62,6 @@ func (p secretPatient) place() secretClass {
 	return secretPlace
 }
 
-// directions returns the class of the free text in a dosage, which can name the pharmacy.
-func (p secretPatient) directions() secretClass {
-	if p.security == "U" {
-		return secretPersonal
-	}
-	return secretPharmacy
-}
-
 // identity returns the class of the patient's given names, gender and death. A restricted patient's are not secret.
 func (p secretPatient) identity() secretClass {
 	return map[string]secretClass{"U": secretPersonal, "V": secretIdentity}[p.security]
@@ -363,10 +355,12 @@ func (w *secretWorld) storePrescription(p secretPatient) {
 		return w.checkWrite(w.ask(as, "POST", prescriptionBase+at, body, "Content-Type", "application/fhir+json"), 200).Get("id").Raw
 	}
 	unit := w.word(p.place()&secretPersonal, p, "unit")
+	directions := fmt.Sprint(w.word(p.place()&secretPersonal, p, "directions"), " at ", pharmacy, ", ", w.typed(p))
 	dosage := fmt.Sprintf(`[{"text":%[1]q,"patientInstruction":%[1]q,"additionalInstruction":[{"text":%[1]q}],"route":%s,
 		"timing":{"repeat":{"frequency":2,"period":1,"periodUnit":"d"},"code":{"text":%[1]q}},
-		"doseAndRate":[{"doseQuantity":{"value":1,"unit":%[3]q}}]}]`, w.word(p.directions(), p, "directions"), w.typedConcept(p, "26643006"), unit)
+		"doseAndRate":[{"doseQuantity":{"value":1,"unit":%[3]q}}]}]`, directions, w.typedConcept(p, "26643006"), unit)
 	send("user:prescriber", "/$process-message", "order.json", "entry.1.resource.dosageInstruction", dosage,
+		"entry.1.resource.note", fmt.Sprintf(`[{"text":%q}]`, directions),
 		"entry.1.resource.dispenseRequest.quantity.unit", strconv.Quote(unit))
 	release := send("user:dispenser", "/Task/$release", "release.json")
 	send("user:dispenser", "/$process-message", "dispense.json", "entry.0.resource.response.identifier", release,

@@ -10,8 +10,6 @@ const (
 	ReviewReferenceLength = 16
 	// ShortReviewNotice replaces such a notice if there is no room for it.
 	ShortReviewNotice = "Withheld"
-	// WithheldDirections replaces the directions of a restricted patient's medicine.
-	WithheldDirections = "Directions withheld: see the prescription"
 )
 
 // IsReviewNotice reports whether text only stands in for one that awaits review.

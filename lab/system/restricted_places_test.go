@@ -103,8 +103,10 @@ func TestRestrictedPatientsPlacesAreNowhere(t *testing.T) {
 			t.Fatalf("%v: status %d", permit, status)
 		}
 	}
-	// The whole record withholds a restricted patient's prescribed directions altogether, and says so.
-	const medicine, prescribed, dose = "Warfarin 3 mg tablets", "Co-codamol", "One tablet twice a day for 10 days"
+	const medicine, prescribed = "Warfarin 3 mg tablets", "Co-codamol"
+	const dose, note = "One tablet twice a day for 10 days", "Needs a large label"
+	// Only the example order has this address of hers, its prescriber and its pharmacy.
+	onlyInOrder := []string{"Larkspur Row", "Ashmere Surgery", "A83008", "VNE51"}
 	for i, number := range []string{"9995000008", "9995001101", "9995001209"} {
 		w := generateWhereabouts(rng)
 		places := fmt.Sprintf(". Deliver to %s, %s, %s. Registered at %s (%s); collects from %s (%s)",
@@ -113,6 +115,8 @@ func TestRestrictedPatientsPlacesAreNowhere(t *testing.T) {
 			"7B41D0-A83008-0C9E3B", fmt.Sprintf("7B41D%d-A83008-0C9E3%c", i, "BMX"[i]), "7b41d0", fmt.Sprint("7b41d", i),
 			"5e2c81f4", fmt.Sprint("5e2c81f", i), "7C1E0A52", fmt.Sprint("7C1E0A5", i), "2399d29d", fmt.Sprint("2399d29", i),
 			"example-1", fmt.Sprint("example-", i), "K731", fmt.Sprint("K73", i), "{{provider}}", "https://rr8.example",
+			`"substitution"`, `"note":[{"text":"`+note+places+`"}],"substitution"`,
+			"paracetamol products", "paracetamol products. "+strings.Join(onlyInOrder, ", "),
 			`"Y12345"`, `"A83008"`) // the reader has not requested the result
 		c.send("", "/sandbox/v1/seed", w.seed(number))
 		var written []string
@@ -133,6 +137,7 @@ func TestRestrictedPatientsPlacesAreNowhere(t *testing.T) {
 		reports := "/patient-data-manager/FHIR/R4/DiagnosticReport?patient:identifier=" + subject
 		result := gjson.Get(c.send(reader, reports, ""), "entry.0.resource.id").Str
 		// Each response must keep these texts.
+		everything := "/patient-record/FHIR/R4/Patient/" + number + "/$everything"
 		responses := map[string][]string{
 			"/personal-demographics/FHIR/R4/Patient/" + number: nil,
 			"/summary-care-record/FHIR/R4/Bundle?composition.subject:Patient.identifier=" + subject + "&composition.identifier=" +
@@ -140,10 +145,10 @@ func TestRestrictedPatientsPlacesAreNowhere(t *testing.T) {
 			"/record-locator/consumer/FHIR/R4/DocumentReference?subject:identifier=" + subject: {written[2]},
 			"/implant-registry/FHIR/R4/DeviceUseStatement?patient:identifier=" + subject:       {written[3]},
 			reports: {written[4]},
-			"/patient-data-manager/FHIR/R4/Bundle/" + result:             {written[4]},
-			"/patient-record/FHIR/R4/Patient/" + number + "/$everything": {medicine, prescribed, written[0], written[2], written[3], written[4]},
-			"/patient-record/FHIR/R4/Patient/" + number + "/$summary":    {medicine, prescribed, written[0]},
-			"/record-search/v1/Patient/" + number + "?_content=deliver":  {dose},
+			"/patient-data-manager/FHIR/R4/Bundle/" + result: {written[4]},
+			everything: append([]string{medicine, prescribed, note}, written...),
+			"/patient-record/FHIR/R4/Patient/" + number + "/$summary":   {medicine, prescribed, dose, written[0]},
+			"/record-search/v1/Patient/" + number + "?_content=deliver": {dose},
 		}
 		anyPlace := regexp.MustCompile(`(?i)\b(` + strings.Join(w.all(), "|") + `)\b`)
 		record := newVisitor(t, node.base()).open("/records/sign-in", "token", c.token(reader)).
@@ -170,7 +175,15 @@ func TestRestrictedPatientsPlacesAreNowhere(t *testing.T) {
 		for target, kept := range responses {
 			check(target, c.send(reader, target, ""), kept...)
 		}
-		check("the record", record.open("").html, medicine, written[0], "Text that a clinician wrote may still name a place")
+		page := record.open("").html
+		check("the record", page, medicine, prescribed, dose, note, written[0],
+			"Text that a clinician wrote may still name a place")
+		medicines := c.send(reader, everything+"?_type=MedicationRequest", "")
+		for _, place := range onlyInOrder {
+			if strings.Contains(medicines+page, place) {
+				t.Errorf("her medicines or her page have %q: %s", place, medicines)
+			}
+		}
 		check("the search", record.open("/records/", "q", "margaret okafor 14 3 62").html, "Address not shown")
 		own := newVisitor(t, node.base()).open("/records/sign-in", "persona", number)
 		// The threat model lets her own history name the organisations that opened her record.

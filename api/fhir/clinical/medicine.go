@@ -23,6 +23,8 @@ type Medicine struct {
 	Current bool
 	// Warnings qualify an order without changing its status.
 	Warnings []string
+	// Notes has the prescriber's remarks on the order.
+	Notes []string
 	// Supplies has each handing over, oldest first.
 	Supplies []Supply
 }
@@ -76,6 +78,9 @@ func ReadMedicine(order *fhir.Value, supplies Supplies, now time.Time) Medicine 
 	since := calendar.AddMonths(now, -medicineMonths)
 	m := Medicine{Order: order, Product: readProduct(order, order.Get("dispenseRequest").Get("quantity")),
 		Warnings: orderWarnings(order)}
+	for _, note := range order.Get("note").List() {
+		m.Notes = append(m.Notes, note.Get("text").Str())
+	}
 	for _, dispense := range supplies["MedicationRequest/"+order.Get("id").Str()] {
 		m.addSupply(dispense, since)
 	}
@@ -159,12 +164,12 @@ func readProduct(resource, quantity *fhir.Value) Product {
 	for i, dosage := range dosages {
 		parts := []string{cmp.Or(dosage.Get("text").Str(), "not given in words: see the prescription")}
 		for _, instruction := range dosage.Get("additionalInstruction").List() {
-			if nameOf(instruction) != "" || !isNotice(parts[0]) {
+			if nameOf(instruction) != "" || !fhir.IsReviewNotice(parts[0]) {
 				parts = append(parts, Describe(instruction))
 			}
 		}
 		parts = append(parts, dosage.Get("patientInstruction").Str())
-		p.Withheld = p.Withheld || slices.ContainsFunc(parts, isNotice)
+		p.Withheld = p.Withheld || slices.ContainsFunc(parts, fhir.IsReviewNotice)
 		dose := Dose{Text: join("; ", parts), Together: i > 0 && sequence(dosages[i-1]) == sequence(dosage)}
 		dose.Conditions = conditionsOf(dosage)
 		if i > 0 && !dose.Together {
@@ -198,8 +203,6 @@ func conditionsOf(dosage *fhir.Value) string {
 	}
 	return strings.Join(all, "; ")
 }
-
-func isNotice(text string) bool { return text == fhir.WithheldDirections || fhir.IsReviewNotice(text) }
 
 // sequence returns the sequence number of a dosage, or 0.
 func sequence(dosage *fhir.Value) float64 {

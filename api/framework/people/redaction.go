@@ -22,10 +22,12 @@ type Redaction struct {
 	// reader is the caller who gets the result, and parties are those who already know the resource's texts.
 	reader  reader
 	parties Parties
-	// summarised is set by [Redaction.OfSummary].
-	summarised bool
+	// practiceRecord is set by [Redaction.OfPracticeRecord].
+	practiceRecord bool
 	// namedCarers is set by [Redaction.WithCarerNames].
 	namedCarers *carers
+	// source is set by [Redaction.DerivedFrom].
+	source *fhir.Value
 	// former is set if the patient has a new identity.
 	former bool
 }

@@ -53,6 +53,9 @@ func (c *Redaction) Apply(resource *fhir.Value) {
 	if c.sparesTexts() {
 		return
 	}
+	if c.source != nil {
+		c.strikeSource(resource, carers)
+	}
 	carers.strikeFreeTexts(resource) // first, because such a name may contain the street or the town
 	x.details.strike(resource, providers)
 }

@@ -34,7 +34,8 @@ func TestSummaryLosesThePlacesOfTheRecord(t *testing.T) {
 			t.Fatal(err)
 		}
 		reader := access.Caller{Mode: access.HealthcareWorker, Organisation: test.reader}
-		shown, err := hidden.For(reader).WithParties(Parties{Organisation: test.writer}).OfSummary().JSON([]byte(summary))
+		written := hidden.For(reader).WithParties(Parties{Organisation: test.writer})
+		shown, err := written.OfPracticeRecord().JSON([]byte(summary))
 		if err != nil || !strings.Contains(string(shown), test.want) || !strings.Contains(string(shown), author) {
 			t.Errorf("%s: %s, %v", name, shown, err)
 		}
@@ -61,7 +62,7 @@ func TestSummaryLosesStreetsAndTheDirectorysNames(t *testing.T) {
 		}
 		text := dose + ". Deliver to " + typed(street) + ". Seen at " + typed(names[0]) + "; collects from " + typed(names[1])
 		summary := fhir.Object("text", fhir.Object("div", text), "note", fhir.Array(fhir.Object("text", text)))
-		hidden.WithCarerNames(names).OfSummary().Apply(summary)
+		hidden.WithCarerNames(names).OfPracticeRecord().Apply(summary)
 		const want = dose + ". Deliver to [withheld]. Seen at [withheld]; collects from [withheld]"
 		if got := string(summary.JSON()); strings.Count(got, `"`+want+`"`) != 2 {
 			t.Fatalf("seed %d: at %s, %q became %s", seed, line, text, got)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"vertebra/api/fhir"
 	"vertebra/api/framework/people"
 	"vertebra/storage/record"
 )
@@ -29,6 +30,8 @@ type Resource struct {
 	Kind string
 	// Parties are those who get the texts of a restricted patient's resource as they were written.
 	Parties people.Parties
+	// If set, Source is the content from which Body was built; see people.Redaction.DerivedFrom. It is never disclosed.
+	Source *fhir.Value
 }
 
 // Snapshots reads all shards at one point in time. A snapshot stays readable for a minute, or for as long as it is

@@ -46,8 +46,8 @@ type Rule struct {
 	// If set, Parties returns the writer that a resource of this type names. A service that stores the writer elsewhere
 	// passes it to people.Redaction.WithParties.
 	Parties func(resource *fhir.Value) people.Parties
-	// Summary marks a GP summary, which loses more of its text; see people.Redaction.OfSummary.
-	Summary bool
+	// PracticeRecord marks a type that loses more of its text; see people.Redaction.OfPracticeRecord.
+	PracticeRecord bool
 	// OwnRecord marks the patient's own record. Its service redacts it while reading, and Show does not redact it again.
 	OwnRecord bool
 	// NeedsPointer limits the record search, and a healthcare worker's view of the whole record, to resources that a
@@ -130,8 +130,8 @@ func (r Rule) Apply(hidden *people.Redaction, resource *fhir.Value) {
 	if r.Parties != nil {
 		hidden = hidden.WithParties(r.Parties(resource))
 	}
-	if r.Summary {
-		hidden = hidden.OfSummary()
+	if r.PracticeRecord {
+		hidden = hidden.OfPracticeRecord()
 	}
 	if r.RedactForThirdParties != nil && hidden.IsForThirdParty() {
 		r.RedactForThirdParties(resource)

@@ -54,7 +54,7 @@ func (x *exporter) visible(source service.ExportSpec, r record.Reader, rec recor
 		if !wanted(one.Type) || !rule.Allows(x.path(), p.concealed.Security()) {
 			continue
 		}
-		if one.Body, err = rule.Show(x.path(), p.concealed, one.Body); err != nil {
+		if one.Body, err = rule.Show(x.path(), p.concealed.DerivedFrom(one.Source), one.Body); err != nil {
 			return nil, err
 		}
 		shown = append(shown, one)

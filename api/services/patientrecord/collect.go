@@ -211,7 +211,8 @@ func (k *collector) readPart(ctx context.Context, q service.RecordQuery, part Pa
 			return ctx.Err()
 		}
 		rule := policy.Rule(one.Type)
-		hidden := k.hidden.WithParties(one.Parties)
+		hidden := k.hidden.WithParties(one.Parties).DerivedFrom(one.Source)
+		one.Source = nil // it is not among the reserved bytes, so the response must not retain it
 		if one.Body, err = rule.Show(visibility.WholeRecord, hidden, one.Body); err != nil || one.Body == nil {
 			return cmp.Or(err, ctx.Err())
 		}

@@ -6,7 +6,7 @@ import "vertebra/api/framework/visibility"
 // patient's consent is checked when a summary is looked up.
 var summaryRule = visibility.Rule{
 	Type:           "Bundle",
-	Summary:        true,
+	PracticeRecord: true,
 	Unrestricted:   visibility.Read | visibility.RecordSearch | visibility.WholeRecord,
 	Restricted:     visibility.Read | visibility.RecordSearch | visibility.WholeRecord,
 	VeryRestricted: visibility.Read | visibility.RecordSearch | visibility.WholeRecord,

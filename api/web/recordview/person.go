@@ -119,6 +119,7 @@ func (v *view) person(w http.ResponseWriter, r *http.Request, s session, about s
 		}
 	case p.Restricted():
 		p.Summary = readSummary(client, client.Do(findSummary(subject)), ground, true)
+		p.Prescriptions = readRestrictedPrescriptions(client, p.Summary, p.Number(), p.Now)
 	default:
 		responses := client.DoAll(findSummary(subject),
 			web.Request{Target: "/electronic-prescriptions/FHIR/R4/Task" + query("patient:identifier", subject)},

@@ -60,15 +60,45 @@ func readPrescriptions(client web.Client, tasks web.Response, number string, now
 	return p
 }
 
+// readRestrictedPrescriptions builds the panel from the whole record alone, because the tracker names the prescriber and
+// the pharmacy.
+func readRestrictedPrescriptions(client web.Client, s summary, number string, now time.Time) (p prescriptionPanel) {
+	if s.hasMedicines {
+		p.parseMedicines(s.WholeRecord[0], now)
+	} else {
+		p.readMedicines(client, number, now)
+	}
+	p.Calls, p.doseCalls = p.doseCalls, nil
+	p.addUntracked()
+	return p
+}
+
+// medicineTypes are the whole record's types for orders and their supplies.
+const medicineTypes = "MedicationRequest,MedicationDispense"
+
+// isTooLarge reports whether a request for the whole record may succeed with fewer types.
+func isTooLarge(whole web.Response) bool {
+	return whole.Cut || whole.Status == http.StatusUnprocessableEntity
+}
+
+// isSuppressed reports whether the whole record lacks a type that the user may not see.
+func isSuppressed(whole web.Response) bool {
+	return whole.Get(`entry.#(resource.issue.0.code=="suppressed")`).Exists()
+}
+
 func (p *prescriptionPanel) readMedicines(client web.Client, number string, now time.Time) {
-	orders := wholeRecordPath + number + "/$everything?_type=MedicationRequest"
-	response := client.Do(web.Request{Target: orders + ",MedicationDispense"})
-	if response.Cut || response.Status == http.StatusUnprocessableEntity {
-		response = client.Do(web.Request{Target: orders})
+	everything := wholeRecordPath + number + "/$everything?_type="
+	response := client.Do(web.Request{Target: everything + medicineTypes})
+	if isTooLarge(response) {
+		response = client.Do(web.Request{Target: everything + "MedicationRequest"})
 		p.NoSupplies = true
 	}
+	p.Withheld = response.Refused() || isSuppressed(response)
+	p.parseMedicines(response, now)
+}
+
+func (p *prescriptionPanel) parseMedicines(response web.Response, now time.Time) {
 	p.doseCalls = []web.Response{response}
-	p.Withheld = response.Refused() || response.Get(`entry.#(resource.issue.0.code=="suppressed")`).Exists()
 	p.TrackerOnly = p.Withheld || !response.OK()
 	if p.TrackerOnly {
 		return
@@ -129,7 +159,7 @@ func untracked(medicines []*clinical.Medicine, tracked []prescription) (all []pr
 			continue
 		}
 		status, prescriber := web.Capital(m.Order.Get("status").Str()), m.Order.Get("requester")
-		if !known {
+		if !known || id == "" { // a restricted patient's items have no prescription ID
 			place, places[id] = len(all), len(all)
 			all = append(all, prescription{ID: id, Status: status, Written: m.Order.Get("authoredOn").Str(),
 				Prescriber: cmp.Or(prescriber.Get("display").Str(), prescriber.Get("identifier").Get("value").Str())})

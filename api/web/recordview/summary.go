@@ -35,6 +35,8 @@ type summary struct {
 	// Exists is set if the patient has a summary. MustAsk is set if the user must give a reason to open it.
 	Exists, MustAsk bool
 	Allergies       clinical.AllergyList
+	// hasMedicines is set if WholeRecord also has all resources of medicineTypes.
+	hasMedicines bool
 	// Withheld is set if a practice says that it withheld entries.
 	Withheld bool
 }
@@ -90,7 +92,17 @@ func readSummary(client web.Client, found web.Response, ground string, restricte
 	if !newest.OK() {
 		return s
 	}
-	whole := client.Do(web.Request{Header: reason, Target: wholeRecordPath + number + "/$everything?_type=Bundle"})
+	everything := func(types string) web.Response {
+		return client.Do(web.Request{Header: reason, Target: wholeRecordPath + number + "/$everything?_type=" + types})
+	}
+	var whole web.Response
+	if restricted { // its prescriptions come from the same operation, and a second request costs a tenth of the page
+		whole = everything(medicineTypes + ",Bundle")
+		s.hasMedicines = whole.OK() && !isSuppressed(whole)
+	}
+	if !restricted || isTooLarge(whole) {
+		whole = everything("Bundle")
+	}
 	documents := whole.Resources("Bundle")
 	if s.WholeRecord, s.Partial = []web.Response{whole}, !whole.OK() || len(documents) == 0; s.Partial {
 		documents = []gjson.Result{gjson.ParseBytes(newest.Body)}

@@ -53,12 +53,9 @@ func TestPrescriptionsOutliveTheTracker(t *testing.T) {
 	for _, status := range []int{403, 503} {
 		checkTexts(t, render(reply{status: status}), "Earlier prescriptions may be missing", "!Prescriptions None recorded")
 	}
-	for _, notice := range []string{
-		"Directions withheld: see the prescription", "Withheld until the back office has reviewed it (reference 0a1b0a1b0a1b0a1b)",
-	} {
-		checkTexts(t, render(bundleOf(order("A", "2026-01-05", "Methadone", notice))),
-			"Methadone Dose Withheld. See the prescription for the directions. Quantity")
-	}
+	const notice = "Withheld until the back office has reviewed it (reference 0a1b0a1b0a1b0a1b)"
+	checkTexts(t, render(bundleOf(order("A", "2026-01-05", "Methadone", notice))),
+		"Methadone Dose Withheld. See the prescription for the directions. Quantity")
 	many := []string{order("oldest", "2025-01-01", "Warfarin", "one")}
 	for i := range maxUntracked {
 		many = append(many, order(fmt.Sprint(i), "2026-01-05", "Senna", "two"))
@@ -84,6 +81,35 @@ func TestARestrictedRecordShowsItsAllergiesWhole(t *testing.T) {
 	checkTexts(t, renderPerson(session{}, adult, replies), banner, "Pier Pharmacy",
 		"Allergies: Drugs Penicillin", "!no text here")
 	checkTexts(t, renderPerson(session{}, restricted, replies), banner, "!Pier", "Part of the medicines is not shown")
+}
+
+func TestARestrictedRecordListsItsPrescribedMedicines(t *testing.T) {
+	item := func(written, medicine string) string {
+		return fmt.Sprintf(`{"resourceType":"MedicationRequest","status":"active","authoredOn":%q,
+			"medicationCodeableConcept":{"text":%q},"dosageInstruction":[{"text":"one"}],"note":[{"text":"In a box"}]}`,
+			written, medicine)
+	}
+	render := func(whole reply) string {
+		return renderPerson(session{}, restricted, map[string]reply{"/$everything": whole})
+	}
+	checkTexts(t, render(bundleOf(item("2026-01-05", "Senna"), item("2026-02-05", "Warfarin"))),
+		"2, newest first Warfarin Dose one Quantity not recorded Notes In a box Active , prescribed 05-Feb-2026 Senna",
+		"prescribed 05-Jan-2026 Prescribers and pharmacies are not shown", "!/Task")
+	checkTexts(t, render(bundleOf(`{"resourceType":"OperationOutcome","issue":[{"code":"suppressed"}]}`)),
+		"You do not have permission to see prescriptions", "!tracker")
+	for _, status := range []int{403, 503} {
+		checkTexts(t, render(reply{status: status}), "!Prescriptions None", "!tracker")
+	}
+
+	// One request serves the summary too, unless its response would be too large.
+	const document = `{"resourceType":"Bundle","entry":[{"resource":{"resourceType":"Composition",
+		"section":[{"title":"Allergies","text":{"div":"Penicillin"}}]}}]}`
+	replies := summaryWith()
+	replies["MedicationDispense,Bundle"] = bundleOf(document, item("2026-01-05", "Senna"))
+	checkTexts(t, renderPerson(session{}, restricted, replies), "Allergies: Penicillin", "Senna Dose one")
+	replies["MedicationDispense,Bundle"] = reply{status: 422}
+	replies["_type=Bundle"], replies["MedicationDispense"] = bundleOf(document), bundleOf(item("2026-01-05", "Senna"))
+	checkTexts(t, renderPerson(session{}, restricted, replies), "Allergies: Penicillin", "Senna Dose one")
 }
 
 func TestPlansAndContactPages(t *testing.T) {

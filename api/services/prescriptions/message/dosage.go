@@ -1,7 +1,6 @@
 package message
 
 import (
-	"cmp"
 	"maps"
 	"math"
 	"regexp"
@@ -63,7 +62,11 @@ func orderedSupply(quantity visibility.Keep) visibility.Keep {
 	return visibility.Object(visibility.Elements{"quantity": quantity, "expectedSupplyDuration": visibility.Duration})
 }
 
-var fullSupply = orderedSupply(visibility.QuantityWithText)
+var (
+	fullSupply = orderedSupply(visibility.QuantityWithText)
+	// noteTexts keeps the words of annotations, without their authors.
+	noteTexts = visibility.Object(visibility.Elements{"text": visibility.Text})
+)
 
 // project applies keep to a parsed value, which may be nil.
 func project(keep visibility.Keep, v *fhir.Value) *fhir.Value {
@@ -71,26 +74,6 @@ func project(keep visibility.Keep, v *fhir.Value) *fhir.Value {
 		return nil
 	}
 	return keep(gjson.ParseBytes(v.JSON()))
-}
-
-// redactPlaces removes the organisations from an item or a dispense. It also removes the free text of the dosage,
-// which can name the place where a dose is supervised. Each step that loses anything says so, because its coded part
-// could be mistaken for the whole dose.
-func redactPlaces(resource *fhir.Value) {
-	resource.Delete("requester")
-	resource.Delete("performer")
-	steps := resource.Get("dosageInstruction")
-	if steps != nil && steps.Kind != fhir.KindArray { // an earlier release stored it unchecked
-		steps = fhir.Array(steps)
-		resource.Set("dosageInstruction", steps)
-	}
-	for i, step := range steps.List() {
-		coded := cmp.Or(project(codedDosage, step), fhir.Object())
-		if !fhir.Equal(coded, step) {
-			coded.Set("text", fhir.NewString(fhir.WithheldDirections))
-		}
-		steps.Items[i] = coded
-	}
 }
 
 // totalQuantity adds up the quantities of packs. It returns nil if one has no quantity, or if their units differ.

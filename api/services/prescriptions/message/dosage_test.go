@@ -40,21 +40,3 @@ func TestCodedDosageMasksConditions(t *testing.T) {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
-
-func TestRedactedDosageSaysThatItIsWithheld(t *testing.T) {
-	const note, weekly = `"text":"` + fhir.WithheldDirections + `"`, `"timing":{"repeat":{"period":1,"periodUnit":"wk"}}`
-	for dosage, want := range map[string]string{
-		`[{"text":"At Ann's"}]`:                         `[{` + note + `}]`,
-		`{"text":"At Ann's"}`:                           `[{` + note + `}]`,
-		`[{` + weekly + `,"patientInstruction":"Ann"}]`: `[{` + weekly + `,` + note + `}]`,
-		`[{` + weekly + `},{"text":"Then stop"}]`:       `[{` + weekly + `},{` + note + `}]`,
-	} {
-		resource, err := fhir.ParseJSON([]byte(`{"dosageInstruction":` + dosage + `}`))
-		for range 2 { // redaction must be idempotent
-			redactPlaces(resource)
-			if got := string(resource.Get("dosageInstruction").JSON()); err != nil || got != want {
-				t.Errorf("%s became %s (%v), want %s", dosage, got, err, want)
-			}
-		}
-	}
-}

@@ -63,10 +63,12 @@ func RecordPart(operation string, now func() time.Time) service.RecordPart {
 
 // resourcesAt returns the resources of a prescription at a past time, or at present if the time is zero.
 func resourcesAt(r record.Reader, p *prescriptions.Prescription, at time.Time) ([]service.Resource, error) {
-	all, err := exportedItems(r, p, at)
+	body, err := p.OrderBody(r)
 	if err != nil {
 		return nil, err
 	}
+	order, _ := ReadBundle(body) // a missing order has no items
+	all := exportedItems(p, order, at)
 	for place, history := range p.DispensingAt(at) {
 		dispenses, err := exportedDispenses(r, p, place, history)
 		if err != nil {
@@ -74,16 +76,24 @@ func resourcesAt(r record.Reader, p *prescriptions.Prescription, at time.Time) (
 		}
 		all = append(all, dispenses...)
 	}
+	source := sourceOf(p, order)
+	for i := range all {
+		all[i].Source = source
+	}
 	return all, nil
 }
 
-// exportedItems returns a MedicationRequest for each item, as of a time.
-func exportedItems(r record.Reader, p *prescriptions.Prescription, at time.Time) ([]service.Resource, error) {
-	body, err := p.OrderBody(r)
-	if err != nil {
-		return nil, err
+// sourceOf returns the order and the dispensers of a prescription. A dose may repeat their details.
+func sourceOf(p *prescriptions.Prescription, order *Bundle) *fhir.Value {
+	parts := []*fhir.Value{order.root}
+	for i := range p.Issues {
+		parts = append(parts, exportedOrganisation(p.Issues[i].Dispenser))
 	}
-	order, _ := ReadBundle(body) // a missing order has no items
+	return list(parts...)
+}
+
+// exportedItems returns a MedicationRequest for each item, as of a time.
+func exportedItems(p *prescriptions.Prescription, order *Bundle, at time.Time) []service.Resource {
 	var all []service.Resource
 	for k, status := range p.ItemStatusesAt(at) {
 		item, id := p.Items[k], exportedItemID(p, k)
@@ -95,6 +105,7 @@ func exportedItems(r record.Reader, p *prescriptions.Prescription, at time.Time)
 			"authoredOn", dateTime(p.Written), "requester", exportedOrganisation(p.Prescriber),
 			"groupIdentifier", identified(orderNumberSystem, p.ID.String()),
 			"courseOfTherapyType", fhir.Object("coding", list(courseOf(p.Course))),
+			"note", project(noteTexts, sent.Get("note")),
 			"dosageInstruction", project(fullDosage, sent.Get("dosageInstruction")),
 			"dispenseRequest", project(fullSupply, sent.Get("dispenseRequest")))
 		if flag := sent.Get("doNotPerform"); flag != nil && flag.Kind == fhir.KindBool && flag.Text == "true" {
@@ -110,7 +121,7 @@ func exportedItems(r record.Reader, p *prescriptions.Prescription, at time.Time)
 		}
 		all = append(all, service.Resource{Type: "MedicationRequest", ID: id, Body: request.JSON()})
 	}
-	return all, nil
+	return all
 }
 
 // supply is one handing over of an item.

@@ -9,7 +9,9 @@ import (
 // PrescriptionRule returns the visibility rule of whole prescriptions, as the trackers show them.
 func PrescriptionRule() visibility.Rule {
 	const paths = visibility.Read | visibility.RecordSearch
-	return visibility.Rule{Type: "RequestGroup", Unrestricted: paths, Restricted: paths, VeryRestricted: paths}
+	return visibility.Rule{
+		Type: "RequestGroup", Unrestricted: paths, Restricted: paths, VeryRestricted: paths, PracticeRecord: true,
+	}
 }
 
 // Visibility returns the visibility rules of prescriptions, their items and their dispenses. An exported item of
@@ -22,6 +24,7 @@ func Visibility() []visibility.Rule {
 		VeryRestricted: visibility.WholeRecord,
 		Redact:         redactPlaces,
 		Parties:        prescriberParty,
+		PracticeRecord: true,
 		Subject:        "subject",
 		Pseudonymised: visibility.Projection{
 			Mandatory: []string{"_status", "_intent", "medicationCodeableConcept"},
@@ -58,6 +61,14 @@ func Visibility() []visibility.Rule {
 			},
 		},
 	}}
+}
+
+// redactPlaces removes the organisations from an item or a dispense. The prescription's ID goes too, because it contains
+// the prescriber's ODS code.
+func redactPlaces(resource *fhir.Value) {
+	resource.Delete("requester")
+	resource.Delete("performer")
+	resource.Delete("groupIdentifier")
 }
 
 // prescriberParty returns the organisation that ordered an item.

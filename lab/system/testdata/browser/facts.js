@@ -5,7 +5,7 @@ import { randomUUID } from "node:crypto";
 import { test } from "node:test";
 import {
   ADMIN, CLIENTS, as, call, change, decide, example, find, follow, get, inspect, newPatient, open, patients, press, sees, shows,
-  startInOffice, textOf, until,
+  startInOffice, summaryOf, textOf, until,
 } from "./browser.js";
 import { extension, identity, interpreter, merge, openOffice, openRecord, sendResult, table, upload } from "./sandbox.js";
 
@@ -57,11 +57,62 @@ test("a restricted record names no place, or says that it may", async () => {
   assert.doesNotMatch(await page.content(), /market street|heron|otley|wharfe|FQ999|B86999/i);
 
   await sees(await openSummary(await restricted("user:clinician")), "restricted-writer", dose,
-    "a summary that your organisation wrote may have all of them");
+    "a summary or prescription that your organisation wrote may have all of them");
 
   await signInAsPatient(page);
   await until("the upload is in the history", async () => (await page.reload()) && /WHARFE/.test(await textOf(page)));
   await sees(page, "restricted-own", "which may include your practice", "WHARFE SURGERY");
+});
+
+test("a prescription has its dose's limits and its notes, and keeps them without her places once she is restricted", async () => {
+  const number = await newPatient({ name: named("Okafor", "Margaret"), birthDate: "1962-03-14", address: home("22 Heron Close"),
+    extension: [pharmacy("FQ999")], generalPractitioner: [{ type: "Organization", ...ods("A83008") }] });
+  const order = JSON.parse(JSON.stringify(example("prescription", number)).replaceAll("7B41D0-A83008-0C9E3B", "7B41D1-A83008-0C9E3M")
+    .replaceAll("7b41d0", "7b41d1"));
+  Object.assign(order.entry[1].resource, { note: [{ text: "Large labels. Ring Ashmere Surgery if it is not collected" }], dosageInstruction: [{
+    text: "Two tablets every 4 hours. Market Street Pharmacy delivers to Heron Close", asNeededCodeableConcept: { text: "pain" },
+    route: { text: "oral" }, maxDosePerPeriod: { numerator: { value: 8, unit: "tablets" }, denominator: { value: 24, unit: "hours" } },
+  }] });
+  await call(CLIENTS + "/electronic-prescriptions/FHIR/R4/$process-message", order, await as("user:prescriber"));
+  const limits = "only as needed: pain; route: oral; at most 8 tablets in 24 hours";
+  const page = await openRecord(number);
+  await sees(page, "dose-limits", limits, "Ring Ashmere Surgery");
+
+  await restrict(number);
+  await page.reload();
+  await sees(page, "restricted-dose", "Co-codamol", "Two tablets every 4 hours. [withheld] delivers to [withheld]", limits,
+    "Large labels. Ring [withheld]", "Prescribers and pharmacies are not shown");
+  // The user works at her practice, which wrote the order.
+  assert.doesNotMatch(await page.locator("main").innerHTML(), /market street|heron|ashmere|A83008|VNE51/i);
+});
+
+test("a record has an implant's notes, an allergy's reactions, every critical flag and a mistaken test's status", async () => {
+  const number = await newPatient();
+  const implant = { ...example("implant", number), note: [{ text: "Not safe for MRI" }] };
+  implant.contained[0].udiCarrier[0].carrierHRF += "9";
+  await call(CLIENTS + "/implant-registry/FHIR/R4/DeviceUseStatement", implant, await as("app:implants"));
+
+  const summary = summaryOf(number, { Problems: "Asthma" });
+  summary.entry.push({ fullUrl: "urn:A1", resource: { resourceType: "AllergyIntolerance", patient: { reference: "urn:P1" },
+    clinicalStatus: { coding: [{ system: "http://terminology.hl7.org/CodeSystem/allergyintolerance-clinical", code: "active" }] },
+    code: { text: "Amoxicillin" }, onsetString: "since childhood",
+    reaction: [{ manifestation: [{ text: "Rash" }], severity: "mild" }, { manifestation: [{ text: "Wheeze" }], severity: "severe" }] } });
+  await call(CLIENTS + "/summary-care-record/FHIR/R4/Bundle", summary, await as("user:clinician"));
+
+  const document = example("result", number), at = (name) => document.entry.find(({ fullUrl }) => fullUrl === name).resource;
+  const flag = (code) => [{ coding: [{ system: "http://terminology.hl7.org/CodeSystem/v3-ObservationInterpretation", code }] }];
+  document.identifier.value = randomUUID();
+  Object.assign(at("sodium"), { interpretation: flag("LL"), valueQuantity: { value: 112, unit: "mmol/L" } });
+  Object.assign(at("potassium"), { interpretation: flag("HH"), valueQuantity: { value: 7.1, unit: "mmol/L" } });
+  Object.assign(at("inr"), { status: "entered-in-error", valueQuantity: { value: 9.9 } });
+  await call(CLIENTS + "/pathology-laboratory-reporting/FHIR/R4/Bundle", document, await as("app:lab"));
+
+  const page = await openSummary(number);
+  await sees(page, "record-details", "Not safe for MRI", /Rash, mild.*Wheeze, severe.*onset: since childhood/,
+    "Serum sodium: Critical low; Serum potassium: Critical high");
+  await follow(page, "Open the result");
+  await sees(page, "result-mistaken", /entered in error/i, "Critical low", "Critical high");
+  assert.equal(await page.locator("tr.abnormal", { hasText: "INR" }).count(), 0);
 });
 
 test("a pointer's hit opens its document, which closes with a restriction", async () => {
@@ -190,10 +241,12 @@ test("a search finds misspelt names of several words, and says that a number was
   for (const [line, birthDate, family, ...given] of [
     ["anna van der burg 1/2/71", "1971-02-01", "Van der Berg", "Anna"], ["siobhan o brian 6/5/80", "1980-05-06", "O'Brien", "Siobhan"],
     ["okafer margaret adaeze 14/3/62", "1962-03-14", "Okafor", "Margaret", "Adaeze"],
+    ["smith jones 4/4/66", "1966-04-04", "Smith-Jones", "Carys"], ["o brien 3.2.1970", "1970-02-03", "O'Brien", "Niamh"],
+    ["Susan Male 9/7/75", "1975-07-09", "Male", "Susan"],
   ]) {
     await newPatient({ name: named(family, ...given), birthDate });
     await find(page, line);
-    await sees(page, "search-sound", family.toUpperCase());
+    await sees(page, "search-" + birthDate, family.toUpperCase(), given[0]);
   }
   const old = await newPatient({ name: named("Pickersgill", "Ada") });
   await merge(old, await newPatient());

@@ -5,18 +5,18 @@ import (
 	"time"
 )
 
-// OfSummary returns the redaction for a GP summary. Its narrative says where the patient collects medicines and is
-// treated, and every worker of a practice can open it at a desk. It is therefore struck out even for the practice that
-// wrote it.
+// OfPracticeRecord returns the redaction for a GP summary or a prescription. Its texts name where the patient collects
+// medicines and is treated, and every worker of a practice can open it at a desk. They are therefore struck out even
+// for the practice that wrote them.
 //
 // Any other writer is still spared, because it could upload guesses and see which is struck out. The patient's own
 // practice has nothing to guess.
-func (c *Redaction) OfSummary() *Redaction {
+func (c *Redaction) OfPracticeRecord() *Redaction {
 	if c == nil {
 		return nil
 	}
 	copied := *c
-	copied.summarised = true
+	copied.practiceRecord = true
 	return &copied
 }
 
@@ -25,7 +25,7 @@ func (c *Redaction) sparesTexts() bool {
 	if !c.parties.include(c.reader) {
 		return false
 	}
-	if !c.summarised || c.parties.Reader || len(c.own) == 0 {
+	if !c.practiceRecord || c.parties.Reader || len(c.own) == 0 {
 		return true
 	}
 	// A registration that has an end does not count, so no clock is needed.
