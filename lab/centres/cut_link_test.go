@@ -83,8 +83,12 @@ func TestReadsStayLocalThroughACutLink(t *testing.T) {
 			time.AfterFunc(time.Second, func() { repairs <- d.degradeLinks(cut, between(0, 2)) })
 			writes := d.patchFor(4 * time.Second)
 			t.Logf("the longest write takes %v (%s)", writes.took, writes.where)
-			if writes.took > handOverWrite {
-				t.Errorf("want at most %v", handOverWrite)
+			limit := handOverWrite
+			if count > centres {
+				limit += clustertest.LongestRoundTrip(2) // a node without a replica must ask who leads
+			}
+			if writes.took > limit {
+				t.Errorf("want at most %v", limit)
 			}
 			clustertest.Pause(t, 15*time.Second) // both ends now count each other as unsteady
 			(<-repairs)()
