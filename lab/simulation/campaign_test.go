@@ -28,6 +28,8 @@ var (
 	election   = flag.Duration("election", 0, "a campaign takes only seeds whose clusters begin with this election timeout: 1s or 2s")
 	rest       = flag.Int("rest", 0, "a campaign takes only seeds whose clients rest 2, 4 or 6 times as long as usual")
 	leasesOnly = flag.Bool("leases", false, "a campaign takes only seeds whose clusters have read leases")
+	distant    = flag.Bool("distant", false, "a campaign takes only seeds whose clusters are in distant data centres")
+	noReverts  = flag.Bool("no-reverts", false, "a campaign takes only seeds in which no machine is reverted or cloned")
 	known      = flag.Bool("known", true, "a campaign begins with the saved plans and the fixed seeds")
 	fixedOnly  = flag.Bool("fixed", false, "a campaign runs the saved plans and the fixed seeds, and no new seeds")
 	recording  = flag.Bool("record", false, "a campaign adds each new seed that fails to the fixed seeds")
@@ -62,8 +64,15 @@ func runInSubprocess(t *testing.T, p plan, folder string) (r result, cpu time.Du
 	return r, cpu
 }
 
-// matchesFilters reports whether a shape passes the campaign's filter flags.
-func matchesFilters(s shape) bool {
+// matchesFilters reports whether a plan passes the campaign's filter flags.
+func matchesFilters(p plan) bool {
+	s := p.Shape
+	if *distant && (s.Centres == 1 || s.Distance == 0) {
+		return false
+	}
+	if *noReverts && slices.ContainsFunc(p.Faults, isRevert) {
+		return false
+	}
 	return cmp.Or(*nodeCount, s.Nodes) == s.Nodes && cmp.Or(*shardCount, s.Shards) == s.Shards && cmp.Or(*rest, s.Rest) == s.Rest &&
 		cmp.Or(*election, s.ElectionTimeout) == s.ElectionTimeout && (s.ReadLeases || !*leasesOnly)
 }
@@ -165,7 +174,7 @@ func TestCampaign(t *testing.T) {
 		if *fixedOnly || time.Since(began) > *campaign || *days > 0 && all.simulated.Hours() >= *days*24 || *failFast && all.failed > 0 {
 			return p, ""
 		}
-		for ; p.Seed == 0 || !matchesFilters(p.Shape); seed++ {
+		for ; p.Seed == 0 || !matchesFilters(p); seed++ {
 			p = options.forNewSeed(seed).draw(seed)
 		}
 		return p, fmt.Sprint(newSeedPrefix, p.Seed)

@@ -24,6 +24,11 @@ func revertFaults() []faultKind {
 	}
 }
 
+// isRevert reports whether a fault reuses a snapshot of a disk.
+func isRevert(f fault) bool {
+	return f.Kind == "old disk" || slices.ContainsFunc(revertFaults(), func(k faultKind) bool { return k.name == f.Kind })
+}
+
 // revertAmongFaults reverts a machine whatever happens to the others. A cluster cannot survive two such losses at once, so
 // it must have been healthy since the previous one.
 func (b injection) revertAmongFaults() bool {
