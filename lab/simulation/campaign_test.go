@@ -151,7 +151,7 @@ func TestCampaign(t *testing.T) {
 		}
 		defer os.Remove(folder) // succeeds only if no failed run is in it
 	}
-	for seed := uint64(1); !matchesFilters(drawPlan(seed, 0, *storms).Shape); seed++ {
+	for seed := uint64(1); !matchesFilters(drawPlan(seed, 0, *storms)); seed++ {
 		if seed == 100_000 {
 			t.Fatal("no seed gives a cluster of that shape")
 		}
