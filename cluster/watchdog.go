@@ -245,7 +245,7 @@ func (w *watchdog) handOver(ctx context.Context, r *shard.Replica, to raft.Serve
 		return // an earlier attempt succeeded
 	}
 	began := w.clock.Now()
-	err := w.transfer(bounded, r, to)
+	err := w.transfer(bounded, r, to, cause)
 	log := w.host.Log.With("shard", r.ID, "to", string(to.ID), "cause", string(cause), "took", w.clock.Now().Sub(began))
 	if err != nil && !w.electionStarted(ctx, r, to, term) {
 		log.Info("leadership was not handed over", "error", err)
@@ -258,13 +258,16 @@ func (w *watchdog) handOver(ctx context.Context, r *shard.Replica, to raft.Serve
 // transfer asks a voter to take over. It bypasses raft if the replica is stuck or lacks its state, or if the disk is
 // full and a recent failure with that voter forbids another raft transfer (see shard.Replica.Transfer). Such a leader
 // accepts no writes, so it cannot wait; for the same reason, the voter soon has the whole log and wins.
-func (w *watchdog) transfer(ctx context.Context, r *shard.Replica, to raft.Server) error {
+func (w *watchdog) transfer(ctx context.Context, r *shard.Replica, to raft.Server, cause health.QuarantineCause) error {
 	fullAndBarred := w.disk.IsReadOnly() && !r.AsLeader.Transfers.May(string(to.ID), r.Clock.Base.Now())
 	if r.IsStuck() || r.LacksState() || fullAndBarred {
 		return r.Group().Membership.TriggerElection(ctx, string(to.ID))
 	}
 	moving, done := r.UntilStuck(ctx) // the raft loop may stall during the transfer
 	defer done()
+	if cause == health.LinkCut { // the link may have recovered, while one of the target's has failed
+		return r.TransferIfBetter(moving, string(to.ID))
+	}
 	return r.Transfer(moving, string(to.ID))
 }
 

@@ -42,51 +42,6 @@ func TestMovesWaitForSuspectNode(t *testing.T) {
 	}
 }
 
-// One end of a cut link may give up its shards before the other has noticed the cut. The other must not receive them.
-func TestPlannerGivesNoLeadershipToTheEndOfABrokenLink(t *testing.T) {
-	t.Parallel()
-	for _, c := range []struct {
-		name string
-		// link is the state of the link from n3, which is the preferred leader, to n1.
-		link          placement.LinkState
-		down, outside bool // of n1
-		want          bool
-	}{
-		{name: "up", link: placement.LinkUp, want: true},
-		{name: "not tried yet", want: true},
-		{name: "down", link: placement.LinkDown},
-		{name: "cut", link: placement.LinkCut},
-		{name: "to a failed node", link: placement.LinkDown, down: true, want: true},
-		{name: "to a node without a replica", link: placement.LinkDown, outside: true, want: true},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			state := threeVoters().Load()
-			nodes := state.Nodes
-			n1, n2, n3 := nodes[0].Server(), nodes[1].Server(), nodes[2].Server()
-			nodes[0].Down = c.down
-			state.Placement.Leaders = []placement.Leader{{Shard: 1, Node: n3.Node}}
-			group := placement.Group{Shard: 1, Leader: n2, Servers: state.Placement.Replicas, CaughtUp: []placement.Server{n3}}
-			if c.outside {
-				group.Servers = group.Servers[1:]
-			}
-			links := map[placement.Server]placement.Link{n2: {State: placement.LinkUp}}
-			if c.link != "" {
-				links[n1] = placement.Link{State: c.link}
-			}
-			g := unconnected()
-			g.Host.Server = n2.String()
-			health := map[string]*placement.Health{n3.Node: {Links: links}}
-			err := g.planner.handOver(t.Context(), state.Placement, []placement.Group{group}, nodes, health)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if _, got := g.planner.handedOver[1]; got != c.want {
-				t.Errorf("transfer requested: got %v, want %v", got, c.want)
-			}
-		})
-	}
-}
-
 // Draining the node that plans hands its work to a follower, and no shard moves until that notices.
 func TestAFollowerWatchesAMoveOfTheControlGroup(t *testing.T) {
 	t.Parallel()

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"strings"
 
 	"github.com/hashicorp/raft"
 
@@ -66,7 +68,7 @@ func (x *stepRunner) stepAt(ctx context.Context, server string, req stepRequest)
 		err = x.host.CallJSON(ctx, server, rpc.CallStep, req, &resp)
 	}
 	if err == nil && resp.Failed != "" {
-		err = errors.Join(base.ErrStep, errors.New(resp.Failed))
+		err = fmt.Errorf("%w: %s", base.ErrStep, strings.TrimPrefix(resp.Failed, base.ErrStep.Error()+": "))
 	}
 	return err
 }

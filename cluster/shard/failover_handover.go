@@ -83,7 +83,7 @@ func (w *leaderWatch) handOver(ctx context.Context, r *Replica, voter, member st
 		ctx, cancel := context.WithTimeout(ctx, LeaderTimeout)
 		defer cancel()
 		log := r.Host.Log.With("shard", r.ID, "to", voter, "member", member)
-		if err := r.transfer(ctx, voter, transferTerms{automatic: true}); err != nil {
+		if err := r.TransferIfBetter(ctx, voter); err != nil {
 			log.Info("leadership was not handed over", "error", err)
 			return
 		}
@@ -101,7 +101,7 @@ func (r *Replica) spares(o leasepolicy.Objection) bool {
 	return r.AsLeader.aroundCut.Spares(h.failover.uptime(), h.Peers.Contact(string(o.Holder)).Silence)
 }
 
-// checkLinks rejects the target of an automatic transfer if a member would be worse off under it. The leadership would
+// checkLinks rejects the target of an optional transfer if a member would be worse off under it. The leadership would
 // otherwise return to a link that is still bad, and take that member's lease or be handed over again.
 func (r *Replica) checkLinks(ctx context.Context, to string) error {
 	f := &r.Host.failover

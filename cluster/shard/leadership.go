@@ -36,12 +36,17 @@ func (r *Replica) Transfer(ctx context.Context, to string) error {
 	return r.transfer(ctx, to, transferTerms{})
 }
 
+// TransferIfBetter is like [Replica.Transfer], but fails if a member would have a worse link to the new leader.
+func (r *Replica) TransferIfBetter(ctx context.Context, to string) error {
+	return r.transfer(ctx, to, transferTerms{optional: true})
+}
+
 // transferTerms are the further conditions of a transfer.
 type transferTerms struct {
 	// If set, planned is the version of the placement from which the transfer was planned.
 	planned uint64
-	// automatic means that the transfer is only an improvement, so it must leave no member with a worse link.
-	automatic bool
+	// optional means that the leader could stay, so the transfer must leave no member with a worse link.
+	optional bool
 }
 
 // KeepLeadership cancels the hand-overs that were planned before a version of the placement. It first waits for one that
@@ -64,7 +69,7 @@ func (r *Replica) KeepLeadership(ctx context.Context, version uint64) error {
 // HandOver is like [Replica.Transfer], for a transfer that was planned from a version of the placement, or 0. It returns
 // [base.ErrNotLeader] if [Replica.KeepLeadership] has cancelled it.
 func (r *Replica) HandOver(ctx context.Context, to string, planned uint64) error {
-	return r.transfer(ctx, to, transferTerms{planned: planned, automatic: planned != 0})
+	return r.transfer(ctx, to, transferTerms{planned: planned, optional: planned != 0})
 }
 
 // transfer is the only code that starts a raft transfer.
@@ -81,7 +86,7 @@ func (r *Replica) transfer(ctx context.Context, to string, terms transferTerms) 
 	}
 	var checks errgroup.Group // each takes a round trip
 	checks.Go(func() error { return r.checkTarget(ctx, to) })
-	if terms.automatic {
+	if terms.optional {
 		checks.Go(func() error { return r.checkLinks(ctx, to) })
 	}
 	err := checks.Wait()

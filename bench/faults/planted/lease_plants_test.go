@@ -99,12 +99,12 @@ func leasePlants() []plant {
 		},
 		{
 			name: "a holder waits for no pending entry", leases: true,
-			edits: []edit{{"cluster/shard/lease_holder.go", "h.pending.Above(r.Visible.Load())", "ahead"}},
+			edits: []edit{{"cluster/shard/lease_holder.go", "ahead = h.pending.Above(visible)", ""}},
 			pkg:   "./cluster/shard", test: "^TestLeasedReadWaitsForPendingEntries$",
 		},
 		{
 			name: "a deposed leader waits for no pending entry", leases: true,
-			edits: []edit{{"cluster/shard/lease/held.go", "t.Leading && visible", "visible"}},
+			edits: []edit{{"cluster/shard/lease/tenure.go", "t.Leading && visible", "visible"}},
 			pkg:   "./cluster/shard", test: "^TestLeasedReadWaitsForPendingEntries$",
 		},
 		{

@@ -154,7 +154,7 @@ func plants() []plant {
 		},
 		{
 			name: "a leased read ignores a pending write to its subject", leases: true,
-			edits: []edit{{"cluster/shard/pending/snapshot.go", "return e.writesSubject(subject, slot)", "return slot > record.Slots"}},
+			edits: []edit{{"cluster/shard/pending/snapshot.go", "return e.writesSubject(subject, slot) }", "return slot > record.Slots }"}},
 			pkg:   "./cluster", test: "^TestLeasedReadsAreCurrentThroughFaults$",
 		},
 		{

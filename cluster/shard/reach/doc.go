@@ -16,7 +16,7 @@
 //     at once ([Ballot.ShouldTakeOver]).
 //  7. A leader hands a shard over to a voter that still hears a lease holder which the leader does not ([ShowsCut]). The
 //     holder keeps its lease, because leases survive a transfer, and the leader does not object meanwhile ([HandOver]).
-//  8. No automatic transfer goes to a voter with a poor link to a member that the leader reaches well ([Link.IsPoor]).
+//  8. A leader that could stay gives way to no voter with a poor link to a member that it reaches well ([Link.IsPoor]).
 //
 // Raft tolerates any election, and a relayed call is the same call, so no decision here affects correctness.
 package reach
