@@ -153,10 +153,8 @@ func (c *client) changeGender(p patient, version int) (write, error) {
 	}
 	made.Version, made.Acknowledged = int(a.Version()), trueTime()
 	position, err := base.ParsePosition(a.Header.Get("Vertebra-Position"))
-	for id := range base.ShardID(c.w.plan.shardNumbers()) {
-		if index := position.Of(id).Index; index > 0 {
-			made.Shard, made.Index = id, index
-		}
+	for _, place := range position.Places() {
+		made.Shard, made.Index = place.Shard, place.Index
 	}
 	if err != nil || made.Shard == 0 {
 		c.w.report("wrong answer", "%s: a change has the position %q", c.name, a.Header.Get("Vertebra-Position"))

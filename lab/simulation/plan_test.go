@@ -199,7 +199,7 @@ func (p plan) shardNumbers() int {
 	numbers := p.Shape.Shards + 1 // ids are never reused
 	for _, f := range p.Faults {
 		if f.Kind == shardSplit {
-			numbers++
+			numbers += 2 // a request whose outcome is unknown is repeated, and may split another shard
 		}
 	}
 	return numbers
