@@ -30,8 +30,8 @@ type Criterion struct {
 	Values []string
 	// Edits is the maximum edit distance for Near: 0, 1 or 2.
 	Edits int
-	// Or, if not empty, decides the criterion: it holds if any of these does. Only the engine can use it to find
-	// candidates. Scans use the other fields, which may then name a value that postings have and documents lack.
+	// Or, if not empty, replaces the other fields: the criterion holds if any of these does. Only the engine can use it
+	// to find candidates.
 	Or []Criterion
 }
 

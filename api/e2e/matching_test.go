@@ -101,8 +101,7 @@ func TestMatchingQueriesRoundTrip(t *testing.T) {
 	patients := demographics.Index{}
 	near := matching.Details{Names: []matching.Name{probe.Name}, Birth: probe.Birth, Postcode: probe.Postcode}.Resident()
 	for _, q := range []*index.Query{
-		patients.Exact(probe, 1000), patients.Fuzzy(probe, 1000), patients.Near(near), patients.NearByBirthday(near),
-		patients.Residents(probe.Postcode),
+		patients.Exact(probe, 1000), patients.Fuzzy(probe, 1000), patients.Near(near), patients.Residents(probe.Postcode),
 	} {
 		again, err := makers[q.Name](q.Args)
 		if err != nil || again.Limit != 1000 || fmt.Sprint(again.Any, again.Narrow) != fmt.Sprint(q.Any, q.Narrow) {

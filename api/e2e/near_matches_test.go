@@ -13,9 +13,7 @@ import (
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/api/server/apitest"
-	"vertebra/api/server/backend"
 	"vertebra/api/services/demographics"
-	"vertebra/cluster"
 	"vertebra/cluster/clustertest"
 	"vertebra/index"
 	"vertebra/storage/record"
@@ -163,62 +161,6 @@ func TestStoredPatientsAreCheckedForNearMatches(t *testing.T) {
 		s.expectListed(winifred.number)
 		s.runBackfill("duplicate-list", winifred.number, second.number)
 		s.expectListed(winifred.number, second.number)
-	})
-}
-
-// unindexedBirthdays is a cluster in which the backfill of birthdays has not finished.
-type unindexedBirthdays struct{ backend.Cluster }
-
-func (c unindexedBirthdays) Backfilled(ctx context.Context, name string) (bool, error) {
-	if name == matching.BirthdayBackfill {
-		return false, nil
-	}
-	return c.Cluster.Backfilled(ctx, name)
-}
-
-// A patient stored by an earlier release lacks the posting of her birthday, but is never missed.
-func TestAnotherYearOfBirthIsFoundThroughoutTheBackfill(t *testing.T) {
-	clustertest.Simulate(t, func(t *testing.T) {
-		s := newSpine(t)
-		seed, err := demographics.ParseSeedAt([]byte(winifred.plain()), s.Now())
-		if err != nil {
-			t.Fatal(err)
-		}
-		s.change(winifred.number, func(r record.Reader) (record.Mutation, error) {
-			m, err := s.edge.Rule(seed.Subject(), seed.Put)(r)
-			isBirthday := func(p record.Posting) bool { return p.Field == 13 }
-			m.Writes[0].Postings = slices.DeleteFunc(m.Writes[0].Postings, isBirthday)
-			return m, err
-		})
-		mistaken := unnumbered(winifred).with("birth", "1983-04-09")
-		expect := func(when, want string) {
-			if got := s.candidates("user:clinician", matchBody(mistaken)); got != want {
-				t.Errorf("%s, the candidates are %q, want %q", when, got, want)
-			}
-		}
-		expect("by the missing posting", "")
-		s.serve(unindexedBirthdays{s})
-		expect("during the backfill", winifred.number+" possible")
-
-		person := matching.Details{
-			Names:  []matching.Name{{Family: mistaken.family, Given: "Winifred"}},
-			Gender: mistaken.gender, Birth: mistaken.birth, Postcode: mistaken.postcode,
-		}.Resident()
-		for _, age := range []time.Duration{time.Minute, cluster.AgeUnknown} {
-			stale := matching.NearSearch{Index: demographics.Index{}, Now: s.Now(), BirthdaysIndexedFor: time.Second}
-			stale.Search = func(ctx context.Context, q *index.Query) (service.SearchResult, error) {
-				found, err := s.env().Store.SearchWithin(ctx, 0, q)
-				found.Age = age
-				return found, err
-			}
-			if found, err := stale.Find(t.Context(), person, nil, 10); err != nil || len(found) != 1 {
-				t.Errorf("a replica of age %v has %d near matches, want 1: %v", age, len(found), err)
-			}
-		}
-
-		s.runBackfill(matching.BirthdayBackfill, winifred.number)
-		s.serve(s)
-		expect("after the backfill", winifred.number+" possible")
 	})
 }
 

@@ -79,9 +79,6 @@ type Index interface {
 	// Near returns the query for the people who may be near matches of a person with one postcode and a full birth date.
 	// It is too broad if one node finds more than MaxResidents there. Unlike the others, it ignores former addresses.
 	Near(person Resident) *index.Query
-	// NearByBirthday finds the same people as Near, once [BirthdayBackfill] is complete. It reads only the postings of
-	// dates that can nearly agree, so it does not notice a crowded postcode.
-	NearByBirthday(person Resident) *index.Query
 	// Residents returns the query for everyone at a postcode, with the limit MaxResidents.
 	Residents(postcode string) *index.Query
 	// Compare scores one stored Patient against a probe, reading from a view of its shard.

@@ -15,16 +15,14 @@ import (
 	"vertebra/storage/record"
 )
 
-// NearSearch finds near matches with one search for each postcode, and counts its residents only if it has any. A node
-// of the previous release does not know its queries, so it must wait for versions.Release11.
+// NearSearch finds near matches with one scan of each postcode. A node of the previous release does not know its
+// queries, so it must wait for versions.Release11.
 type NearSearch struct {
 	Index Index
 	// Search runs a query. It sets TooMany, with or without an error, if the query has too many candidates.
 	Search func(context.Context, *index.Query) (service.SearchResult, error)
 	// Now decides which addresses have ended.
 	Now time.Time
-	// If set, every patient has had the postings of [Index.NearByBirthday] for at least this long.
-	BirthdaysIndexedFor time.Duration
 }
 
 // Find returns the Patients of at most limit near matches of a person. It leaves out the surviving numbers in known.
@@ -49,7 +47,7 @@ func (s NearSearch) Find(ctx context.Context, person Resident, known []fhir.Numb
 // findAtPostcode is Find for a person with one postcode.
 func (s NearSearch) findAtPostcode(ctx context.Context, person Resident, known []fhir.Number,
 	limit int) (near []record.Record, _ error) {
-	found, counted, err := s.candidates(ctx, person)
+	found, err := s.Search(ctx, s.Index.Near(person))
 	if found.TooMany {
 		return nil, nil
 	}
@@ -78,35 +76,16 @@ func (s NearSearch) findAtPostcode(ctx context.Context, person Resident, known [
 			near, known = append(near, patient), append(slices.Clip(known), n)
 		}
 	}
-	var count *index.Query
-	switch {
-	case len(near) == 0, counted && !found.Remote:
+	if len(near) == 0 || !found.Remote {
 		return near, nil
-	case found.Remote: // a node counts only the postings of the shards that it searches
-		count = s.Index.Residents(person.Postcodes[0])
-	default: // unlike Residents, it counts without reading documents
-		count = s.Index.Near(person)
 	}
-	residents, err := s.Search(ctx, count)
+
+	// Each node has counted only the residents in the shards that it searched.
+	residents, err := s.Search(ctx, s.Index.Residents(person.Postcodes[0]))
 	if residents.TooMany {
 		return nil, nil
 	}
 	return near, err
-}
-
-// candidates searches for the possible near matches of a person with one postcode. It reports whether the search has
-// counted the postings of the whole postcode.
-func (s NearSearch) candidates(ctx context.Context, person Resident) (_ service.SearchResult, counted bool, _ error) {
-	if s.BirthdaysIndexedFor > 0 {
-		found, err := s.Search(ctx, s.Index.NearByBirthday(person))
-		// A stale replica may lack the end of the backfill. An unknown age is negative.
-		isComplete := found.Age >= 0 && found.Age < s.BirthdaysIndexedFor
-		if err != nil || isComplete {
-			return found, false, err
-		}
-	}
-	found, err := s.Search(ctx, s.Index.Near(person))
-	return found, true, err
 }
 
 // ReadSurvivor returns a copy of the Patient that n leads to. Its version is 0 if there is none.

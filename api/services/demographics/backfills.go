@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
-	"vertebra/api/framework/matching"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
@@ -40,10 +39,6 @@ func backfills() []service.Backfill {
 			return rec.Key.Subject, func(tx *txn.Tx) error { return reindex(tx, rec.Key) }
 		}},
 		{Name: people.ConcealedBackfill, Table: record.Demographics, Update: backfillConcealed},
-		{
-			Name: matching.BirthdayBackfill, Since: versions.Release11, Table: record.Demographics,
-			Update: backfillBirthdays,
-		},
 	}
 }
 

@@ -88,7 +88,7 @@ func indexedEqually(name, before, after []byte) bool {
 
 // addPostings adds the postings for a Patient's search document and status to its write.
 func addPostings(w *record.Write) error {
-	made := append(Profile().Postings(w.Document), birthdayPostings(w.Document)...)
+	made := Profile().Postings(w.Document)
 	w.Postings = slices.Grow(w.Postings, len(made))
 	for _, p := range made {
 		w.Postings = append(w.Postings, record.Posting(p))

@@ -54,8 +54,6 @@ const (
 	fieldMoreGivenSound index.Field = 24
 	// fieldRareGender holds current and past genders other than male and female.
 	fieldRareGender index.Field = 25
-	// fieldBirthday is the month and day of birth, as MMDD. Only postings have it; see document_birthday.go.
-	fieldBirthday index.Field = 26
 )
 
 // givenSeparator joins given names. No normalised name contains it.
@@ -66,9 +64,6 @@ const familyPrefixLength = 2
 
 // compositeBirth is the number of the covering composite of birth dates.
 const compositeBirth = 11
-
-// compositeBirthday is the number of [birthdayComposite].
-const compositeBirthday = 13
 
 // sinceNarrowed is the cluster version that introduced the terms used in search_narrow.go. Shards store this number and
 // the next when they are reindexed, so both stay as they are, although no release has either.
@@ -110,7 +105,7 @@ var profile = sync.OnceValue(func() *index.Profile {
 			named(5, whole(fieldFamilySound), whole(fieldBirth)),
 			// Fuzzy searches that lack a family or given name, and date ranges with a postcode, which about 40 people
 			// share.
-			postcodeComposite(),
+			few(named(6, whole(fieldPostcode), whole(fieldBirth))),
 			// The most selective criteria for a date range.
 			few(named(7, whole(fieldPhone))),
 			few(named(8, whole(fieldEmail))),
@@ -120,7 +115,7 @@ var profile = sync.OnceValue(func() *index.Profile {
 			// Fuzzy searches with a given name sift all patients with the birth date, because the family name may be
 			// mistyped.
 			{Number: compositeBirth, Parts: []index.Part{whole(fieldBirth)}, Covers: true, Since: 5},
-			// 12 is people.FieldUnusual, and 13 is compositeBirthday.
+			// 12 is people.FieldUnusual.
 		},
 		// Terms serve what postings cannot, such as a mistyped family name with a similar-sounding given name over a
 		// date range. A term costs forty times as much as a posting, so there are few.
@@ -144,11 +139,6 @@ var profile = sync.OnceValue(func() *index.Profile {
 		},
 	}
 })
-
-// postcodeComposite returns the composite of postcodes and birth dates.
-func postcodeComposite() index.Composite {
-	return few(named(6, whole(fieldPostcode), whole(fieldBirth)))
-}
 
 // narrowing returns a term that indexes field f under the field as.
 func narrowing(f, as index.Field, kind index.TermKind) index.TermSpec {

@@ -18,47 +18,29 @@ const nearScore = 0.5
 
 // Near implements matching.Index. It scans the postings of the postcode and birth date, and reads only the documents
 // whose date nearly agrees.
-func (Index) Near(person matching.Resident) *index.Query { return nearQuery(kindNear, person) }
-
-// NearByBirthday implements matching.Index. It scans those postings only for the year of birth, and finds the other
-// years by the birthday.
-func (Index) NearByBirthday(person matching.Resident) *index.Query {
-	return nearQuery(kindBirthday, person)
-}
-
-// nearQuery returns the query of kindNear or kindBirthday.
-func nearQuery(kind string, person matching.Resident) *index.Query {
+func (Index) Near(person matching.Resident) *index.Query {
 	// Another node receives these values truncated, and must find the same.
 	family := strings.TrimSpace(normalise(person.Name.Family))
 	given := strings.TrimSpace(normalise(person.Name.Given + " " + person.Name.Further))
 	gender, postcode := normalise(person.Gender), normalisePostcode(person.Postcodes[0])
-	args := index.Document{}.With(argKind, kind).With(argFamily, family).With(argGiven, given).
+	args := index.Document{}.With(argKind, kindNear).With(argFamily, family).With(argGiven, given).
 		With(argGender, gender).With(argBirthLow, person.Birth).With(argPostcode, postcode)
 	person = nearPerson(args)
 
 	year, month, day := person.Birth[:4], person.Birth[5:7], person.Birth[8:]
-	born := func(patterns ...string) index.Criterion {
-		return index.Criterion{Fields: []index.Field{fieldBirth}, Op: index.Wildcard, Values: patterns}
-	}
-	sameYear, anyYear := []string{year + "??" + day, year + month + "??", year + day + month}, "????"+month+day
-	resident := equals(fieldPostcode, postcode)
-	q := &index.Query{
-		Profile: Profile(), Any: [][]index.Criterion{{resident, born(append(sameYear, anyYear)...)}},
+	born := index.Criterion{Fields: []index.Field{fieldBirth}, Op: index.Wildcard, Values: []string{
+		"????" + month + day, year + "??" + day, year + month + "??", year + day + month,
+	}}
+	return &index.Query{
+		Profile: Profile(), Any: [][]index.Criterion{{equals(fieldPostcode, postcode), born}},
 		Limit: matching.MaxResidents, MaxPostings: matching.MaxResidents, Name: QueryName, Args: args,
 		Check: func(d index.Document) (index.Match, bool) {
 			return index.Match{Subject: d.First(fieldOf), Score: 1}, mayBeNear(person, d)
 		},
 	}
-	if kind == kindBirthday {
-		birthday := equals(fieldBirthday, month+day)
-		birthday.Or = []index.Criterion{born(anyYear)}
-		q.Profile, q.Any = birthdayProfile(), [][]index.Criterion{{resident, born(sameYear...)}, {resident, birthday}}
-		q.MaxPostings *= 2 // a resident can be in both scans
-	}
-	return q
 }
 
-// nearPerson returns the person in the arguments of a nearQuery.
+// nearPerson returns the person in the arguments of a query of kindNear.
 func nearPerson(args index.Document) matching.Resident {
 	return matching.Resident{
 		Name:   matching.Name{Family: args.First(argFamily), Given: args.First(argGiven)},
@@ -117,11 +99,7 @@ func (s *server) appendNearMatches(ctx context.Context, c service.Call, m matchR
 	for _, h := range hits {
 		known, score = append(known, fhir.Number(h.Match.Subject)), min(score, h.Match.Score)
 	}
-	indexedFor, err := s.birthdays.IndexedFor(ctx, s.env.Cluster.Backfilled)
-	if err != nil {
-		return nil, err
-	}
-	search := matching.NearSearch{Index: Index{}, Search: c.Search, Now: s.env.Now(), BirthdaysIndexedFor: indexedFor}
+	search := matching.NearSearch{Index: Index{}, Search: c.Search, Now: s.env.Now()}
 	near, err := search.Find(ctx, m.details.Resident(), known, m.count-len(hits))
 	for _, patient := range near {
 		hits = append(hits, Hit{Match: index.Match{Subject: string(patient.Key.Subject), Score: score}, Record: patient})

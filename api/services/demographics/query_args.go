@@ -49,9 +49,8 @@ const (
 	kindSearch     = "search"
 	kindMatch      = "match"
 	kindDuplicates = "duplicates"
-	// A node knows these three from versions.Release11.
+	// A node knows these two from versions.Release11.
 	kindNear      = "near"
-	kindBirthday  = "birthday"
 	kindResidents = "residents"
 	argOn         = "1"
 )
@@ -83,11 +82,11 @@ func DecodeQuery(args []byte) (*index.Query, error) {
 			birth: d.First(argBirthLow), postcode: d.First(argPostcode),
 			newborn: d.First(argNewborn) == argOn, ignorePotential: d.First(argIgnorePotential) == argOn,
 		}.DuplicateQuery()
-	case kindNear, kindBirthday:
+	case kindNear:
 		if _, full := fhir.ParseDay(d.First(argBirthLow)); !full {
 			return nil, ErrBadQuery
 		}
-		q = *nearQuery(d.First(argKind), nearPerson(d))
+		q = *Index{}.Near(nearPerson(d))
 	case kindResidents:
 		q = *Index{}.Residents(d.First(argPostcode))
 	default:

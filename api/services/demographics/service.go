@@ -12,7 +12,6 @@ import (
 	"vertebra/api/fhir/issues"
 	"vertebra/api/fhir/params"
 	"vertebra/api/framework/access"
-	"vertebra/api/framework/matching"
 	"vertebra/api/framework/ordering"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
@@ -71,8 +70,6 @@ type server struct {
 	env     *service.Env
 	numbers func() (fhir.Number, error)
 	sandbox bool
-
-	birthdays matching.Birthdays
 }
 
 // admission returns the admission check for an operation. number is the NHS number in the path, or "".

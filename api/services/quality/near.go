@@ -30,11 +30,7 @@ func (s *server) findNear(ctx context.Context, own *subject, age time.Duration) 
 	if !s.env.Supports(versions.Release11) {
 		return nil, nil
 	}
-	indexedFor, err := s.birthdays.IndexedFor(ctx, s.env.Cluster.Backfilled)
-	if err != nil {
-		return nil, err
-	}
-	search := matching.NearSearch{Index: s.matcher.Index, Now: s.env.Now(), BirthdaysIndexedFor: indexedFor}
+	search := matching.NearSearch{Index: s.matcher.Index, Now: s.env.Now()}
 	search.Search = func(ctx context.Context, q *index.Query) (service.SearchResult, error) {
 		return s.env.Store.SearchWithin(ctx, age, q)
 	}

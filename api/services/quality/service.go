@@ -104,7 +104,6 @@ type server struct {
 	matcher matching.Matcher
 	// backfilled is set once every person is known to have a state, and listed once the back office's list is complete.
 	backfilled, listed atomic.Bool
-	birthdays          matching.Birthdays
 }
 
 // isBackfilled reports whether a backfill has finished, and remembers that in done.
