@@ -117,6 +117,7 @@ func (w *centresWorkload) servesEverywhere(ctx context.Context) error {
 func (w *centresWorkload) probeSurvivors(ctx context.Context, lost int, d time.Duration) (losses []loss) {
 	began, before := time.Now(), slices.Clone(w.patients) // no write is in progress
 	written := func(p probe) bool { return w.state(p.patient) != before[p.patient] }
+	unchanged := func(p probe) bool { return !written(p) }
 	measure := func(centre int, send func(context.Context, site, int) error, interval time.Duration, parity int) []probe {
 		probes := make([]probe, d/interval)
 		var requests sync.WaitGroup
@@ -146,7 +147,8 @@ func (w *centresWorkload) probeSurvivors(ctx context.Context, lost int, d time.D
 			loops.Go(func() {
 				reads := measure(centre, w.read, readInterval, 0)
 				l.Reads = pauseOf(reads, d)
-				l.UnchangedReads = pauseOf(slices.DeleteFunc(reads, written), d)
+				l.UnchangedReads = pauseOf(slices.DeleteFunc(slices.Clone(reads), written), d)
+				l.ChangedReads = pauseOf(slices.DeleteFunc(reads, unchanged), d).within(l.Reads)
 			})
 			loops.Go(func() { l.Writes = pauseOf(measure(centre, w.write, writeInterval, 1), d) })
 		}
@@ -190,5 +192,14 @@ func pauseOf(probes []probe, end time.Duration) pause {
 		longest = max(longest, max(resumed, next)-probes[first].sent)
 	}
 	p.Resumed, p.Seconds = true, longest.Seconds()
+	return p
+}
+
+// within limits the pause of a few probes to that of all. A failure among the few would otherwise seem to last until the
+// next of them was sent.
+func (p pause) within(all pause) pause {
+	if all.Resumed && (!p.Resumed || p.Seconds > all.Seconds) {
+		p.Resumed, p.Seconds = true, all.Seconds
+	}
 	return p
 }

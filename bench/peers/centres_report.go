@@ -57,6 +57,8 @@ type loss struct {
 	// UnchangedReads omits the patients who were written around the loss. A linearizable read may have to wait for such
 	// a write, so Reads depends on whether one happens to meet it.
 	UnchangedReads pause `json:"unchanged_reads"`
+	// ChangedReads has only those patients.
+	ChangedReads pause `json:"changed_reads"`
 }
 
 // pause is the interruption of one kind of request. Seconds is valid only if Resumed is set.
@@ -145,12 +147,12 @@ a request took from its planned arrival, or the time from the first failed reque
 
 func (r centresReport) lossTable() string {
 	text := tableHead("system", "leaders", "lost", "client in", "read pause, ms", "write pause, ms",
-		"failed reads", "failed writes", "stale reads", "read pause of unchanged patients, ms")
+		"failed reads", "failed writes", "stale reads", "read pause of unchanged patients, ms", "of the others, ms")
 	for _, s := range r.Systems {
 		for _, l := range s.Losses {
 			text += tableRow(s.System, l.Leaders, l.Lost, l.Centre, l.Reads.cell(), l.Writes.cell(),
 				l.Reads.Failures.total(), l.Writes.Failures.total(), l.Reads.Failures[errStale.Error()],
-				l.UnchangedReads.cell())
+				l.UnchangedReads.cell(), l.ChangedReads.cell())
 		}
 	}
 	return text

@@ -244,7 +244,7 @@ func TestReadsOfUnchangedPatientsAreAlsoReportedAlone(t *testing.T) {
 			return read(ctx, key)
 		}
 		got := w.probeSurvivors(t.Context(), 0, 3*time.Second)[0]
-		if !near(got.Reads.Seconds, 0.12) || !near(got.UnchangedReads.Seconds, 0.02) {
+		if !near(got.Reads.Seconds, 0.12) || !near(got.UnchangedReads.Seconds, 0.02) || !near(got.ChangedReads.Seconds, 0.12) {
 			t.Errorf("got %+v", got)
 		}
 	})

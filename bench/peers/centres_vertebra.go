@@ -13,7 +13,6 @@ import (
 
 	"vertebra/bench/meter"
 	"vertebra/cluster/placement"
-	"vertebra/consensus/pacing"
 	"vertebra/lab/launch"
 	"vertebra/lab/wan"
 )
@@ -23,9 +22,9 @@ type vertebraCentres struct {
 	vertebra
 	// settle limits each wait for the duplicate checks, the placement of leaders, and read leases.
 	settle time.Duration
-	// withdrawn is the number of withdrawn read leases when the leaders were last placed.
-	withdrawn float64
-	network   wan.File
+	// key is that of a patient, whom each node reads in order to want read leases.
+	key     string
+	network wan.File
 }
 
 func (v *vertebraCentres) describe() (title, configuration string) {
@@ -56,6 +55,7 @@ func (v *vertebraCentres) setCuts(cuts []wan.CutRule) error {
 const distantFillers = voters * batchOperations
 
 func (v *vertebraCentres) load(ctx context.Context, d data, record func(i int) []byte) error {
+	v.key = d.keys[0]
 	if err := writeAll(ctx, &v.vertebra, distantFillers, d.keys, record); err != nil {
 		return err
 	}
@@ -65,8 +65,8 @@ func (v *vertebraCentres) load(ctx context.Context, d data, record func(i int) [
 	return ctx.Err()
 }
 
-// placeLeaders waits until the cluster is healthy and has placed its leaders. It accepts misplaced leaders only if
-// settle is shorter than patience.
+// placeLeaders waits until the cluster is healthy, has placed its leaders, and holds read leases everywhere, so that one
+// phase does not affect the next. It accepts less only if settle is shorter than patience.
 func (v *vertebraCentres) placeLeaders(ctx context.Context) (leaders string, err error) {
 	deadline := time.Now().Add(v.settle)
 	err = await(ctx, func(ctx context.Context) error {
@@ -84,30 +84,41 @@ func (v *vertebraCentres) placeLeaders(ctx context.Context) (leaders string, err
 		if !status.Healthy || !placed && time.Now().Before(deadline) {
 			return fmt.Errorf("the cluster is unhealthy, or is still moving its leaders: %s", leaders)
 		}
-		return nil
+		if time.Now().After(deadline) {
+			return nil
+		}
+		return v.checkLeases(ctx, len(status.Shards))
 	})
-	if err != nil {
-		return "", err
-	}
-	return leaders, v.awaitLeases(ctx)
+	return leaders, err
 }
 
-// awaitLeases waits if the previous phase cost a node its read leases, so that it does not affect the next one.
-func (v *vertebraCentres) awaitLeases(ctx context.Context) error {
-	const denial = 45 * time.Second // outlasts the time for which a node that was silent twice counts as unsteady
-	var withdrawn float64
-	for _, node := range v.admin {
+// checkLeases reads in every data centre, and returns an error unless each leader has promised a lease to all its followers.
+func (v *vertebraCentres) checkLeases(ctx context.Context, groups int) error {
+	var promised float64
+	for centre, node := range v.admin {
+		if err := v.readOnce(ctx, centre); err != nil {
+			return err
+		}
 		metrics, err := meter.ReadMetrics(ctx, node.Admin)
 		if err != nil {
 			return err
 		}
-		withdrawn += metrics.Sum("vertebra_cluster_leases_withdrawn_total")
+		promised += metrics.Sum("vertebra_cluster_leases_given")
 	}
-	if withdrawn > v.withdrawn {
-		pacing.Sleep(ctx, min(v.settle, denial))
+	if want := groups * (voters - 1); int(promised) < want {
+		return fmt.Errorf("%g of %d followers hold a read lease", promised, want)
 	}
-	v.withdrawn = withdrawn
-	return ctx.Err()
+	return nil
+}
+
+func (v *vertebraCentres) readOnce(ctx context.Context, centre int) error {
+	s, err := v.open(ctx, centre)
+	if err != nil {
+		return err
+	}
+	defer s.close()
+	_, err = s.read(ctx, v.key)
+	return err
 }
 
 // leadersOf returns how many raft groups each data centre leads, and whether the best one leads every data shard

@@ -16,7 +16,7 @@ import (
 )
 
 // patience is how long a system may take to start on a busy machine.
-const patience = time.Minute
+const patience = 3 * time.Minute
 
 // run starts a server with its output redirected to a file. The server is killed if this program exits.
 func run(logPath string, user *syscall.Credential, program string, arguments ...string) (*launch.Process, error) {

@@ -34,6 +34,9 @@ type distantLatency struct {
 type loss struct {
 	Lost, Centre  string
 	Reads, Writes pause
+	// The reads of the patients who were not written around the loss, and of those who were.
+	UnchangedReads pause `json:"unchanged_reads"`
+	ChangedReads   pause `json:"changed_reads"`
 }
 
 type pause struct {
@@ -86,10 +89,12 @@ func (r *results) bare() string {
 func (r *results) mainFigures(systems []distantSystem) string {
 	t := newTable(systemCells(systems, distantSystem.name, "times in ms")...)
 	t.row(systemCells(systems, r.latencyCell("read", "dc3"), "read in the farthest data centre, p50 / p99")...)
-	t.row(systemCells(systems, r.pauseCell("read", "dc1-dc3", "dc3"),
-		"longest read there when its link to the leaders is cut")...)
-	t.row(systemCells(systems, r.pauseCell("read", "dc1", "dc2", "dc3"),
-		"longest read when the leaders' data centre is lost")...)
+	longestReads := func(title, lost string, clients ...string) {
+		t.row(systemCells(systems, r.pauseCell("unchanged read", lost, clients...), title)...)
+		t.row(systemCells(systems, r.pauseCell("changed read", lost, clients...), "the same, if the read may meet a write")...)
+	}
+	longestReads("longest read of an unchanged patient there when its link to the leaders is cut", "dc1-dc3", "dc3")
+	longestReads("longest read of an unchanged patient when the leaders' data centre is lost", "dc1", "dc2", "dc3")
 	t.row(systemCells(systems, r.latencyCell("write", "dc3"), "write in the farthest data centre, p50")...)
 	t.row(systemCells(systems, r.pauseCell("write", "dc1", "dc2", "dc3"),
 		"longest write when the leaders' data centre is lost")...)
@@ -149,7 +154,9 @@ func (r *results) pauseCell(kind, lost string, clients ...string) func(distantSy
 			if l.Lost != lost || !slices.Contains(clients, l.Centre) {
 				continue
 			}
-			p := map[string]pause{"read": l.Reads, "write": l.Writes}[kind]
+			p := map[string]pause{
+				"read": l.Reads, "unchanged read": l.UnchangedReads, "changed read": l.ChangedReads, "write": l.Writes,
+			}[kind]
 			if !p.Resumed {
 				return "did not resume"
 			}

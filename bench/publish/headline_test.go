@@ -32,15 +32,16 @@ func TestHeadlineFiguresAppearOnce(t *testing.T) {
 		{"kind":"write","centre":"dc3","requests":400,"p50_ms":90}],"losses":[
 		{"lost":"dc3","centre":"dc1"},
 		{"lost":"dc1-dc3","centre":"dc2"},
-		{"lost":"dc1-dc3","centre":"dc3","reads":{"resumed":true,"seconds":0.2}},
-		{"lost":"dc1","centre":"dc2","reads":{"resumed":true,"seconds":0.005,"failures":{"503":2}},
+		{"lost":"dc1-dc3","centre":"dc3","unchanged_reads":{"resumed":true,"seconds":0.2},
+		"changed_reads":{"resumed":true,"seconds":0.3}},
+		{"lost":"dc1","centre":"dc2","unchanged_reads":{"resumed":true,"seconds":0.005,"failures":{"503":2}},
 		"writes":{"resumed":true,"seconds":0.7}},
-		{"lost":"dc1","centre":"dc3","reads":{"resumed":true,"seconds":0.012},"writes":{"resumed":true,"seconds":0.6}}]},
+		{"lost":"dc1","centre":"dc3","unchanged_reads":{"resumed":true,"seconds":0.012},"writes":{"resumed":true,"seconds":0.6}}]},
 		{"losses":[{"lost":"dc3","centre":"dc1"},{"lost":"dc1","centre":"dc2"},{"lost":"dc1-dc3","centre":"dc3"}]}]}`)}})
 	headline, others := r.headline(), r.distances()+r.pauses()
 	for _, want := range []string{
 		"| 1.00 / 2.00 |", "| 12.0 (2 failed) | did not resume |", "| 90.0 |", "| yes | no |", "is cut | 200 | did not",
-		"is lost | 700 | did not",
+		"is lost | 700 | did not", "meet a write | 300 | did not",
 	} {
 		if !strings.Contains(headline, want) || strings.Contains(others, want) {
 			t.Errorf("%q must be in the first table only:\n%s\n%s", want, headline, others)
