@@ -360,14 +360,16 @@ func (r livedInRead) send(ctx context.Context, api, admin *client.Client) (map[s
 	return values, nil
 }
 
-// normaliseValues removes what is new in each response.
+// normaliseValues removes what is new in each response, and the notes of an order, which the previous release omits.
 func normaliseValues(values map[string]string) {
 	isBundle := values["body.resourceType"] == "Bundle"
 	for key := range values {
 		entry, isURL := strings.CutSuffix(key, ".fullUrl")
 		isOutcomeURL := isURL && values[entry+".search.mode"] == "outcome"
 		isFresh := isBundle && freshValues.MatchString(key)
-		if isOutcomeURL || isFresh {
+		resource, _, isNote := strings.Cut(key, ".note.")
+		isOrderNote := isNote && values[resource+".resourceType"] == "MedicationRequest"
+		if isOutcomeURL || isFresh || isOrderNote {
 			delete(values, key)
 		}
 	}
