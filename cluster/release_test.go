@@ -175,7 +175,6 @@ func TestACutIncludesARelease(t *testing.T) {
 		gate := &c.replicaOn(c.leader).AsLeader.Gate
 		_, cut, err := gate.HoldVisible(7)
 		NoError(t, err)
-		defer gate.ReleaseVisible(7)
 		if cut < index {
 			t.Errorf("the cut at %d omits the acknowledged entry %d", cut, index)
 		}
@@ -193,7 +192,6 @@ func TestNothingIsReleasedDuringAHold(t *testing.T) {
 		gate := &c.replicaOn(c.leader).AsLeader.Gate
 		_, cut, err := gate.HoldVisible(7)
 		NoError(t, err)
-		defer gate.ReleaseVisible(7)
 		c.startMove(c.far, c.ann)
 		Pause(t, shard.MaxHold/2)
 		if shown := c.replicaOn(c.far).Visible.Load(); shown > cut {
