@@ -6,7 +6,6 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"vertebra/cluster"
@@ -62,7 +61,7 @@ func TestALoneNodeWithoutItsStateDoesNotStart(t *testing.T) {
 			first, _, err := n.Host().Store.Log(1).Bounds()
 			return err == nil && first > 1
 		})
-		synctest.Wait() // so that the node renames no file during the copy
+		Pause(t, time.Nanosecond) // time passes only once the node is idle, so it renames no file during the copy
 		if err := os.CopyFS(crashed.Dir, os.DirFS(config.Dir)); err != nil {
 			t.Fatal(err)
 		}

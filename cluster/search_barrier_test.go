@@ -9,7 +9,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
@@ -90,7 +89,7 @@ func TestSearchGoroutinesDoNotGrowWithShards(t *testing.T) {
 					_, err := n.Search(ctx, q, cluster.Freshness{})
 					done <- err
 				})
-				synctest.Wait()
+				Pause(t, time.Nanosecond) // time passes only once the search is blocked
 				count := labelledGoroutines(t, t.Name())
 				links["n1"].SetCut(false)
 				NoError(t, <-done)
