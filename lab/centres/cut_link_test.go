@@ -107,6 +107,32 @@ func TestReadsStayLocalThroughACutLink(t *testing.T) {
 	}
 }
 
+func TestReadsStayLocalThroughACutJustAfterAPause(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		const pause = 7 * time.Second
+		d := startDetours(t, centres)
+		d.clocks[2].Pause(pause)
+		repair := d.degradeLinks(cut, between(2, 0, 1))
+		d.writeFrom(d.nodes[1], pause)
+		repair()
+		d.awaitLeases(-1)
+
+		defer d.degradeLinks(cut, between(0, 2))()
+		defer d.readLocally(d.nodes)()
+		if writes := d.patchFor(2 * time.Second); writes.took > handOverWrite {
+			t.Errorf("a write takes %v (%s)", writes.took, writes.where)
+		}
+	})
+}
+
+// writeFrom has one node write for some time.
+func (d *detourCluster) writeFrom(n *node, lasts time.Duration) {
+	for i, began := 0, time.Now(); time.Since(began) < lasts; i++ {
+		writeAnother(d.t.Context(), n, i)
+		clustertest.Pause(d.t, 200*time.Millisecond)
+	}
+}
+
 func TestOrdinaryJitterMovesNoLeader(t *testing.T) {
 	clustertest.Simulate(t, func(t *testing.T) {
 		d := startDetours(t, centres)

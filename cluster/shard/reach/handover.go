@@ -31,8 +31,11 @@ func (l Link) IsPoor() bool { return l.Doubted || l.Erratic || l.Unsteady }
 
 // ShowsCut reports whether a voter's link to a member shows that only the leader's link is at fault. The silences must be
 // measured up to the same moment.
+//
+// An erratic member does not prevent a hand-over. It has been granted a lease since its silence, as after a pause, and
+// would otherwise be certain to lose it.
 func ShowsCut(link Link, atVoter, atLeader time.Duration) bool {
-	return !link.IsPoor() && atLeader-atVoter >= heardLater
+	return !link.Doubted && !link.Unsteady && atLeader-atVoter >= heardLater
 }
 
 // HandOver limits the transfers with which a shard's leader goes around a cut link. Times are the node's uptime. The zero

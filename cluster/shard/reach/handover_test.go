@@ -16,7 +16,7 @@ func TestWhatShowsACutLink(t *testing.T) {
 		{"the voter still hears the member", Link{}, 100 * ms, 300 * ms, true},
 		{"the member is lost, and the voter had its last request", Link{}, 160 * ms, 300 * ms, false},
 		{"the voter has begun to doubt it too", Link{Doubted: true}, 300 * ms, 900 * ms, false},
-		{"the voter's link is erratic", Link{Erratic: true}, 0, 300 * ms, false},
+		{"the member has just returned from a pause", Link{Erratic: true}, 0, 300 * ms, true},
 		{"the voter would take its lease", Link{Unsteady: true}, 0, 300 * ms, false},
 	} {
 		if got := ShowsCut(c.link, c.atVoter, c.atLeader); got != c.want {
