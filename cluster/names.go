@@ -31,6 +31,10 @@ type (
 	Machine = shard.Machine
 	// PauseMark is the point from which a request relies on the node's own look-ups; see [Node.MarkPauses].
 	PauseMark = shard.PauseMark
+	// Premise is a write's reliance on the node's replica of the control group.
+	Premise = base.Premise
+	// PremiseKey is the context key of a [Premise].
+	PremiseKey = base.PremiseKey
 	// Position is the token that a client passes back to read its own writes.
 	Position = base.Position
 	// RetryError is an error with a suggested retry delay.
@@ -146,6 +150,9 @@ const (
 	Bounded      = base.Bounded
 	Positioned   = base.Positioned
 )
+
+// PauseMemory is [base.PauseMemory].
+const PauseMemory = base.PauseMemory
 
 // Recent is [base.Recent].
 func Recent(maxAge time.Duration) Freshness { return base.Recent(maxAge) }

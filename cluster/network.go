@@ -158,6 +158,7 @@ func refreshLoop(ctx context.Context, table *shard.Table, refreshLiveness func()
 			return
 		}
 		refreshLiveness()
+		table.SampleControl()
 		for _, s := range table.Shards() {
 			if r := s.Local(); r != nil && r.Group() != nil {
 				r.RefreshAsync()

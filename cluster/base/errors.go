@@ -41,6 +41,8 @@ var (
 	ErrNotLeader = errors.New("cluster: not the shard's leader")
 	// ErrNoReplica means that a node has no replica of the shard, has one that cannot serve yet, or is unreachable.
 	ErrNoReplica = errors.New("cluster: the node cannot serve the shard")
+	// ErrUnknownPremise means that the leader cannot vouch for a proposal's [Premise]. Nothing was changed.
+	ErrUnknownPremise = errors.New("cluster: the leader cannot vouch for the request's look-ups")
 	// ErrMoved means that a split or merge has moved the subject to another shard, or is about to. Nothing was changed.
 	// Requests for a subject follow the move. For callers that address a whole shard, it wraps ErrUnavailable.
 	ErrMoved = fmt.Errorf("%w: its slots are moving to another shard", Retry(ErrUnavailable, time.Second))

@@ -68,7 +68,8 @@ const (
 	CallTables byte = 50
 	// CallStamp shows a peer how far the caller's data directory has come; see package stamps.
 	CallStamp byte = 51
-	// CallProposeNear is like CallProposeAll, but names a member to which the leader may release the commands.
+	// CallProposeNear is like CallProposeAll, but can name a member to which the leader may release the commands, and a
+	// premise on which they depend.
 	CallProposeNear byte = 52
 	// CallShown waits briefly until a replica shows a log index.
 	CallShown byte = 53

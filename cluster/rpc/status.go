@@ -34,6 +34,7 @@ const (
 	statusReadOnly
 	statusCollected
 	statusMoved
+	statusUnknownPremise
 )
 
 // statusErrors maps statuses to errors. An error is sent as the first status that matches.
@@ -53,6 +54,7 @@ var statusErrors = []struct {
 	{statusNoReplica, base.ErrNoReplica},
 	{statusReadOnly, base.ErrReadOnly},
 	{statusMoved, base.ErrMoved},
+	{statusUnknownPremise, base.ErrUnknownPremise},
 }
 
 // statusOf returns the status for err.

@@ -10,8 +10,8 @@
 //   - A replica's life: shard, host, replica, open, members and history. Shard.local, Replica.raft, Replica.link and
 //     asFollower.met.
 //   - Finding the leader: leader and leader_probe. Shard.leaderHint and Shard.probe.
-//   - Proposals: propose, propose_remote, release, release_writer, subject_queue, turn and clock. Shard.Queue, Shard.turns,
-//     asLeader.led, gate.writers and gate.released.
+//   - Proposals: propose, propose_remote, premise, release, release_writer, subject_queue, turn and clock. Shard.Queue,
+//     Shard.turns, asLeader.led, asLeader.control, gate.writers and gate.released.
 //   - Applying the log: machine, apply_timing and table_writes. Replica.feed and Replica.changes.
 //   - The visible index: visible, matches, reports, rounds, refresh and hold. Replica.Visible, asLeader.Matches,
 //     asLeader.Reports, asFollower.announced, Host.rounds and Host.refresher.

@@ -8,6 +8,7 @@ import (
 
 	"vertebra/cluster/base"
 	"vertebra/cluster/shard/lease"
+	"vertebra/cluster/versions"
 )
 
 // pauseWatch notices pauses in the readings of the outside clock that the node takes anyway. The node's own look-ups
@@ -70,6 +71,9 @@ type PauseMark struct {
 	Suspected bool
 	// Watched means that [Table.PausedSince] has to decide.
 	Watched bool
+	// If set, Index is the control group's visible index, which a write can use as its [base.Premise]. Only a mark that is
+	// suspected has one.
+	Index uint64
 
 	begun  uint64
 	latest *lease.Instant
@@ -82,8 +86,11 @@ func (t *Table) MarkPauses() PauseMark {
 		return PauseMark{}
 	}
 	control := t.ShardByID(0).Running()
-	if control == nil || !g.covers(control) {
+	if control == nil {
 		return PauseMark{Suspected: true}
+	}
+	if !g.covers(control) {
+		return suspectPause(control)
 	}
 	if g.timing == lease.SameKernel || control.Group().Leadership.IsSoleVoter() {
 		return PauseMark{} // the control group pauses with the node
@@ -91,9 +98,17 @@ func (t *Table) MarkPauses() PauseMark {
 	latest := g.watch.latest.Load()
 	justPaused := latest != nil && g.clock.Now().Sub(latest.Own) <= base.PauseMemory
 	if justPaused || g.watch.fails.Load() {
-		return PauseMark{Suspected: true}
+		return suspectPause(control)
 	}
 	return PauseMark{Watched: true, begun: g.watch.begun.Load(), latest: latest}
+}
+
+// suspectPause returns a mark that is suspected. A leader of the previous release could not judge its index.
+func suspectPause(control *Replica) PauseMark {
+	if control.Host.Places.Version() < versions.Release11 {
+		return PauseMark{Suspected: true}
+	}
+	return PauseMark{Suspected: true, Index: control.Visible.Load()}
 }
 
 // PausedSince reports whether a pause may have ended within [base.PauseMemory] before a mark, or since. It reads the

@@ -34,6 +34,15 @@ func (s *Shard) Propose(ctx context.Context, command record.Command) (record.Res
 // ProposeAll takes proposals to the leader and sets their results. It overwrites the slice. It releases t, even if t was
 // granted by a former leader.
 func (s *Shard) ProposeAll(ctx context.Context, open []*Proposal, t Turn) {
+	if premise, found := ctx.Value(base.PremiseKey{}).(base.Premise); found {
+		s.proposeOnPremise(ctx, open, t, premise)
+		return
+	}
+	s.proposeAll(ctx, open, t, 0)
+}
+
+// proposeAll is like ProposeAll. Unless premise is 0, the leader must vouch for that index of the control group.
+func (s *Shard) proposeAll(ctx context.Context, open []*Proposal, t Turn, premise uint64) {
 	keepRedirected := func() error {
 		open = slices.DeleteFunc(open, func(p *Proposal) bool { return !errors.Is(p.Err, base.ErrNotLeader) })
 		if len(open) > 0 {
@@ -43,28 +52,37 @@ func (s *Shard) ProposeAll(ctx context.Context, open []*Proposal, t Turn) {
 	}
 	err := s.AtLeader(ctx,
 		func(r *Replica) error {
-			r.proposeLocal(ctx, open, s.Host.DataCentre, "")
+			r.proposeLocal(ctx, open, s.Host.DataCentre, sender{premise: premise})
 			return keepRedirected()
 		},
 		func(leader string) error {
-			s.forward(ctx, leader, open, sender{turn: t.at(leader), member: s.nearMember(leader)})
+			s.forward(ctx, leader, open, sender{turn: t.at(leader), member: s.nearMember(leader), premise: premise})
 			if open[0].Err == nil && t.Server == leader {
 				t = Turn{} // the leader released it
 			}
 			return keepRedirected()
 		})
-	for _, p := range open {
-		p.Err = err
-	}
+	failAll(open, err)
 	s.EndTurn(t)
 }
 
-// proposeLocal stamps commands with the cluster time and replicates them. from is their data centre of origin.
+func failAll(all []*Proposal, err error) {
+	for _, p := range all {
+		p.Err = err
+	}
+}
+
+// proposeLocal stamps commands with the cluster time and replicates them. centre is their data centre of origin.
 //
-// It returns 0 once they are visible. If it has released them to member instead, it returns the index that member must show.
-func (r *Replica) proposeLocal(ctx context.Context, all []*Proposal, from, member string) (released uint64) {
+// It returns 0 once they are visible. If it has released them to the sender's member instead, it returns the index that the
+// member must show.
+func (r *Replica) proposeLocal(ctx context.Context, all []*Proposal, centre string, from sender) (released uint64) {
+	if from.premise != 0 && !r.vouchesFor(from.premise) {
+		failAll(all, base.ErrUnknownPremise)
+		return 0
+	}
 	ctx, hop := r.Shard.StartSpan(ctx, SpanPropose)
-	r.AsLeader.Origins.Count(from, len(all), r.Clock.Base.Now())
+	r.AsLeader.Origins.Count(centre, len(all), r.Clock.Base.Now())
 	ctx, done := r.UntilStuck(ctx)
 	defer done()
 	held := r.AsLeader.eventsHeld.Load()
@@ -94,7 +112,7 @@ func (r *Replica) proposeLocal(ctx context.Context, all []*Proposal, from, membe
 			newest = max(newest, p.needs())
 		}
 	}
-	if r.AsLeader.Gate.awaitRelease(ctx, raft.ServerID(member), newest) {
+	if r.AsLeader.Gate.awaitRelease(ctx, raft.ServerID(from.member), newest) {
 		released = newest
 	} else {
 		r.awaitResults(ctx, all)

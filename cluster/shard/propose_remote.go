@@ -15,8 +15,8 @@ import (
 )
 
 // A CallPropose holds a turn and one command, and its response is that command's. A CallProposeAll holds a list of
-// commands, and its response is a status followed by the list of theirs. A CallProposeNear holds a turn and a member before
-// its list, and its response has the index that was released to that member, or 0, before its list.
+// commands, and its response is a status followed by the list of theirs. A CallProposeNear holds a turn, a member and a
+// premise before its list, and its response has the index that was released to that member, or 0, before its list.
 
 // sender is what a leader learns about the node that forwards proposals.
 type sender struct {
@@ -24,6 +24,8 @@ type sender struct {
 	turn uint64
 	// If set, member is the member in the node's data centre, to which the leader may release the proposals.
 	member string
+	// If set, premise is an index of the control group for which the leader must vouch; see [base.Premise].
+	premise uint64
 }
 
 // maxForwardBytes limits a list of commands. It leaves room for a length, and for the header of a relayed call.
@@ -36,7 +38,7 @@ func (s *Shard) forward(ctx context.Context, leader string, all []*Proposal, fro
 	if rest := all[count:]; len(rest) > 0 {
 		var sending sync.WaitGroup
 		defer sending.Wait()
-		sending.Go(func() { s.forward(ctx, leader, rest, sender{member: from.member}) })
+		sending.Go(func() { s.forward(ctx, leader, rest, sender{member: from.member, premise: from.premise}) })
 	}
 	if !slices.ContainsFunc(all[:count], func(p *Proposal) bool { return p.Err == nil }) {
 		return
@@ -98,7 +100,7 @@ func (s *Shard) HandlePropose(ctx context.Context, centre string, kind byte, bod
 	if r == nil {
 		return s.NotLeaderResponse(), nil
 	}
-	released := r.proposeLocal(ctx, all, centre, from.member)
+	released := r.proposeLocal(ctx, all, centre, from)
 	list := []byte{byte(rpc.StatusOK)}
 	if kind == rpc.CallProposeNear {
 		list = binary.AppendUvarint(list, released)
@@ -121,8 +123,9 @@ func (s *Shard) HandlePropose(ctx context.Context, centre string, kind byte, bod
 func encodeProposals(id base.ShardID, all []*Proposal, from sender) (kind byte, req []byte, count int) {
 	kind, req = rpc.CallProposeAll, binary.AppendUvarint(nil, uint64(id))
 	switch {
-	case from.member != "":
+	case from.member != "" || from.premise != 0:
 		kind, req = rpc.CallProposeNear, record.AppendBytes(binary.AppendUvarint(req, from.turn), from.member)
+		req = binary.AppendUvarint(req, from.premise)
 	case len(all) == 1:
 		req, all[0].Err = all[0].Command.AppendBinary(binary.AppendUvarint(req, from.turn))
 		return rpc.CallPropose, req, 1
@@ -148,6 +151,7 @@ func decodeProposals(kind byte, body []byte) (all []*Proposal, from sender, err 
 	}
 	if kind == rpc.CallProposeNear {
 		from.member = string(c.Bytes())
+		from.premise = c.Uvarint()
 	}
 	for len(all) == 0 || len(c.Rest) > 0 {
 		var encoded []byte

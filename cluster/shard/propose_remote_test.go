@@ -115,7 +115,7 @@ func TestForwardedWritesGetTheirOwnResults(t *testing.T) {
 
 func FuzzDecodeProposals(f *testing.F) {
 	for _, all := range [][]*Proposal{newProposals(1), newProposals(1, 2)} {
-		for _, from := range []sender{{turn: 7}, {turn: 7, member: "n2"}} {
+		for _, from := range []sender{{turn: 7}, {turn: 7, member: "n2"}, {premise: 9}} {
 			kind, req, _ := encodeProposals(1, all, from)
 			f.Add(kind, req[1:])
 		}

@@ -102,6 +102,8 @@ type asLeader struct {
 	Transfers transfers
 	// aroundCut limits the transfers that go around a cut link.
 	aroundCut reach.HandOver
+	// control lets the leader vouch for premises.
+	control controlSamples
 	// Origins counts recent writes by data centre, and led counts the commands committed through this replica.
 	Origins origins
 	led     atomic.Uint64

@@ -8,8 +8,10 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/server/backend"
+	"vertebra/api/server/pauses"
 	"vertebra/api/server/registry"
 	"vertebra/api/services/events"
 	"vertebra/cluster"
@@ -171,12 +173,15 @@ func (o *Outbox) withholds(d cluster.Delivery, get getFunc) (bool, error) {
 // rightsAge is the maximum staleness of the check at a hand-over, which lets it avoid the leaders.
 const rightsAge = time.Second
 
-// getter returns the getFunc for that check.
+// getter returns the getFunc for a look-up that only reports the state of a right.
 func (d *Deliverer) getter(ctx context.Context) getFunc {
-	recent := cluster.Recent(rightsAge)
+	return getThrough(ctx, backend.ViewFunc(d.Cluster, cluster.Recent(rightsAge)))
+}
+
+func getThrough(ctx context.Context, view people.ViewFunc) getFunc {
 	return func(key record.Key) (rec record.Record, err error) {
-		err = backend.WithView(ctx, d.Cluster, key.Subject, recent, func(v backend.View) (err error) {
-			rec, _, err = v.Get(key)
+		err = view(ctx, key.Subject, func(r record.Reader) (err error) {
+			rec, _, err = r.Get(key)
 			rec.Attributes, rec.Body = slices.Clone(rec.Attributes), slices.Clone(rec.Body) // they outlive the view
 			return err
 		})
@@ -184,10 +189,22 @@ func (d *Deliverer) getter(ctx context.Context) getFunc {
 	}
 }
 
+// reasonToWithhold applies checkRight at a hand-over.
+func (d *Deliverer) reasonToWithhold(ctx context.Context, n events.Notice) (why reason, err error) {
+	err = pauses.Confirmed(ctx, func(ctx context.Context) (err error) {
+		get := getThrough(ctx, pauses.Permissions(d.Cluster, rightsAge))
+		why, err = checkRight(n, get, get)
+		return err
+	})
+	if err != nil {
+		return "", err
+	}
+	return why, nil
+}
+
 // withholds reports whether a notification may no longer be handed over, and if so counts it.
 func (d *Deliverer) withholds(ctx context.Context, n events.Notice) (bool, error) {
-	get := d.getter(ctx)
-	why, err := checkRight(n, get, get)
+	why, err := d.reasonToWithhold(ctx, n)
 	d.Withheld.count(why)
 	return why != "", err
 }

@@ -168,8 +168,7 @@ func (d *Deliverer) post(ctx context.Context, n events.Notice, try *hookAttempt)
 	if to, err := url.Parse(hook.Endpoint); err == nil {
 		try.host = to.Scheme + "://" + to.Host // the only part that may be logged
 	}
-	get := d.getter(ctx)
-	why, err := checkRight(n, get, get)
+	why, err := d.reasonToWithhold(ctx, n)
 	if err != nil {
 		try.inside = true
 		return ""

@@ -25,8 +25,8 @@ import (
 	"vertebra/api/framework/service"
 	"vertebra/api/server/audit/archive"
 	"vertebra/api/server/backend"
+	"vertebra/api/server/pauses"
 	"vertebra/api/server/quota"
-	"vertebra/api/server/tokens"
 	"vertebra/cluster"
 	"vertebra/cluster/background"
 	"vertebra/cluster/shard/readtrace"
@@ -253,8 +253,8 @@ type call struct {
 	observing sync.Mutex
 	// position covers everything that was read or written, and is sent with the response.
 	position cluster.Position
-	// pauses completes the authentication of a read.
-	pauses tokens.PauseCheck
+	// pauses confirms the permissions on which the request has relied.
+	pauses pauses.Check
 	// age tracks the oldest data read, for the Age header.
 	age age
 	// If set, redaction is applied to the response. It is nil for unrestricted patients.

@@ -72,8 +72,8 @@ func (s *serviceHost) Serve(ctx context.Context, o service.Operation, handle fun
 		return nil, failure
 	}
 	defer in.leave()
-	ctx = in.place.Context(ctx)
-	if err := s.admit(c.postponingPauses(ctx), c, o); err != nil {
+	ctx = c.pauses.Open(in.place.Context(ctx), o.Writes)
+	if err := s.admit(ctx, c, o); err != nil {
 		return refuse(err)
 	}
 	e.credentials.remember(c.Exchange, &c.caller)

@@ -18,20 +18,10 @@ func forAuthentication(ctx context.Context, of class) context.Context {
 	return ctx
 }
 
-// postponingPauses returns the context in which a call is first admitted. A write cannot be taken back, so only a read
-// may start before a pause of the machine has been ruled out.
-func (c *call) postponingPauses(ctx context.Context) context.Context {
-	if c.operation.effect == writes {
-		return ctx
-	}
-	c.pauses.Context = ctx
-	return &c.pauses
-}
-
-// admitAfterPause admits a read again if its token may have ended during a pause. It reports whether the read must then
-// be repeated, because it may have had rights that the caller has lost.
+// admitAfterPause admits a request again if a permission may have ended during a pause. It reports whether the request
+// must then be repeated, because it may have had rights that the caller has lost.
 func (s *serviceHost) admitAfterPause(ctx context.Context, c *call, o service.Operation) (again bool, err error) {
-	passes, err := c.pauses.Passes(ctx)
+	passes, err := c.pauses.Close(ctx)
 	if err != nil {
 		return false, err
 	}

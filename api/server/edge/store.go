@@ -11,6 +11,7 @@ import (
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/api/server/backend"
+	"vertebra/api/server/pauses"
 	"vertebra/cluster"
 	"vertebra/index"
 	"vertebra/storage/record"
@@ -53,6 +54,11 @@ func within(age time.Duration) cluster.Freshness {
 // Within implements service.Store.
 func (s *store) Within(age time.Duration) people.ViewFunc {
 	return backend.ViewFunc(s.edge.cluster, within(age))
+}
+
+// Permissions implements service.Store.
+func (s *store) Permissions(age time.Duration) people.ViewFunc {
+	return pauses.Permissions(s.edge.cluster, age)
 }
 
 // Since implements service.Store.

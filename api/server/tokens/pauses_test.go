@@ -9,6 +9,7 @@ import (
 
 	"vertebra/api/framework/access"
 	"vertebra/api/server/apitest"
+	"vertebra/api/server/pauses"
 	"vertebra/api/server/registry"
 	"vertebra/cluster"
 )
@@ -61,10 +62,10 @@ func TestAReadDoesNotWaitForThePauseCheck(t *testing.T) {
 			<-time.After(roundTrip)
 			return nil
 		}
-		began, check := time.Now(), &PauseCheck{Context: t.Context()}
-		r.scopes(check)
+		began, check := time.Now(), new(pauses.Check)
+		r.scopes(check.Open(t.Context(), false))
 		synctest.Sleep(roundTrip) // the read
-		if passes, err := check.Passes(t.Context()); !passes || err != nil || time.Since(began) != roundTrip {
+		if passes, err := check.Close(t.Context()); !passes || err != nil || time.Since(began) != roundTrip {
 			t.Errorf("passes = %v, err = %v after %v", passes, err, time.Since(began))
 		}
 	})
@@ -77,9 +78,9 @@ func TestAPauseHidesNoLostRight(t *testing.T) {
 		r.app.Scopes = r.app.Scopes[:1]
 		r.register()
 		r.c.Mark, r.c.Paused, r.c.Behind = mark, true, 1
-		check := &PauseCheck{Context: t.Context()}
-		r.scopes(check)
-		if passes, err := check.Passes(t.Context()); passes || err != nil {
+		check := new(pauses.Check)
+		r.scopes(check.Open(t.Context(), false))
+		if passes, err := check.Close(t.Context()); passes || err != nil {
 			t.Errorf("%+v: passes = %v, err = %v", mark, passes, err)
 		}
 		if got := r.scopes(t.Context()); got != 1 {

@@ -57,7 +57,7 @@ func putToken(tx *txn.Tx, id string, caller access.Caller) error {
 // the token's application has lost.
 //
 // A token's record never changes, so the local replica may supply it at any age, and only a miss needs a linearizable
-// read. What can be out of date is the list of revocations; see [ForStaleRead] and [PauseCheck].
+// read. What can be out of date is the list of revocations; see [ForStaleRead] and package pauses.
 func (s Store) Token(ctx context.Context, id string) (access.Caller, bool, error) {
 	caller, found := s.Cache.get(id)
 	if !found {
@@ -76,17 +76,7 @@ func (s Store) Token(ctx context.Context, id string) (access.Caller, bool, error
 	if !canEnd || isStaleRead(ctx) {
 		return s.judgeByCache(ctx, id, caller, now)
 	}
-	mark := s.Cluster.MarkPauses()
-	if !mark.Watched && !mark.Suspected {
-		return s.judgeByCache(ctx, id, caller, now)
-	}
-	if check, ok := ctx.Value(pauseCheckKey{}).(*PauseCheck); ok {
-		return check.begin(ctx, s, mark, id, caller, now)
-	}
-	if s.Cluster.PausedSince(ctx, mark) {
-		return s.judgeByLeader(ctx, id, caller)
-	}
-	return s.judgeByCache(ctx, id, caller, now)
+	return s.judge(ctx, id, caller, now)
 }
 
 // judgeByCache applies the revocations and registrations to a token, if they are recent by the node's own clocks.

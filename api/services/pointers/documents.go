@@ -129,7 +129,7 @@ func (a documentArgs) query() *index.Query {
 // pointers linearizably, and is complete once URLBackfill has finished.
 func DocumentSubjects(ctx context.Context, store service.Store, q service.DocumentQuery) ([]record.Subject, error) {
 	args := documentArgs{Hash: hashURL(q.URL), Custodians: q.Custodians}
-	err := store.Within(permissionAge)(ctx, PermissionKey(q.Application, q.Organisation).Subject, func(r record.Reader) error {
+	err := store.Permissions(permissionAge)(ctx, PermissionKey(q.Application, q.Organisation).Subject, func(r record.Reader) error {
 		requester, err := Authorise(r, Requester{Application: q.Application, ODS: q.Organisation})
 		for _, kind := range requester.Types {
 			args.Types = append(args.Types, shortType(kind))

@@ -91,7 +91,7 @@ const permissionAge = time.Second
 // permitted loads the requester's permission. The audit entry names the organisation only if the application is
 // permitted to act for it.
 func (s server) permitted(ctx context.Context, c service.Call, q Requester) (Requester, error) {
-	err := s.env.Store.Within(permissionAge)(ctx, PermissionKey(q.Application, q.Organisation()).Subject, func(r record.Reader) (err error) {
+	err := s.env.Store.Permissions(permissionAge)(ctx, PermissionKey(q.Application, q.Organisation()).Subject, func(r record.Reader) (err error) {
 		q, err = Authorise(r, q)
 		return err
 	})

@@ -141,7 +141,7 @@ type messagesServer struct {
 func (s *messagesServer) serve(ctx context.Context, o service.Operation, i events.Interaction, resp func(context.Context, service.Call) (fhir.Response, error)) (*httpbody.HttpBody, error) {
 	return s.env.Server.Serve(ctx, o, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		err := events.CheckHeaders(i, c.Request().Header, c.Caller(), func(asid string) (ods string, err error) {
-			err = s.env.Store.Within(settingsAge)(ctx, events.SystemKey(asid).Subject, func(r record.Reader) error {
+			err = s.env.Store.Permissions(settingsAge)(ctx, events.SystemKey(asid).Subject, func(r record.Reader) error {
 				ods, err = events.Organisation(r, asid)
 				return err
 			})
@@ -198,7 +198,7 @@ func (s *messagesServer) CreateSubscription(ctx context.Context, r *vertebrav1.C
 // the mailbox may be new.
 func (s *messagesServer) checkOwner(ctx context.Context, q events.Request) (refusal error) {
 	for _, age := range [...]time.Duration{settingsAge, 0} {
-		ods, err := s.config.Owner(ctx, s.env.Store.Within(age), q.Mailbox())
+		ods, err := s.config.Owner(ctx, s.env.Store.Permissions(age), q.Mailbox())
 		if err != nil {
 			return err
 		}

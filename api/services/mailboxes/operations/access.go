@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/api/services/mailboxes"
@@ -23,7 +24,7 @@ const registryAge = time.Second
 func (s *Server) authenticate(
 	ctx context.Context, a mailboxes.Authorization, meanwhile func(context.Context) error,
 ) (mailboxes.Mailbox, error) {
-	mailbox, found, err := s.Mailbox(ctx, a.Mailbox)
+	mailbox, found, err := findMailbox(ctx, s.env.Store.Permissions, a.Mailbox, registryAge)
 	if err != nil {
 		return mailboxes.Mailbox{}, err
 	}
@@ -67,16 +68,16 @@ func (s *Server) useNonce(ctx context.Context, a mailboxes.Authorization, now ti
 
 // Mailbox returns a mailbox's registration, if it has one.
 func (s *Server) Mailbox(ctx context.Context, id string) (m mailboxes.Mailbox, found bool, err error) {
-	return s.mailboxWithin(ctx, id, registryAge)
+	return findMailbox(ctx, s.env.Store.Within, id, registryAge)
 }
 
-// mailboxWithin returns a registration that is at most maxAge old. It confirms a miss with a linearizable read, because
+// findMailbox returns a registration that is at most maxAge old. It confirms a miss with a linearizable read, because
 // the mailbox may be new.
-func (s *Server) mailboxWithin(
-	ctx context.Context, id string, maxAge time.Duration,
+func findMailbox(
+	ctx context.Context, within func(time.Duration) people.ViewFunc, id string, maxAge time.Duration,
 ) (m mailboxes.Mailbox, found bool, err error) {
 	for _, age := range [...]time.Duration{maxAge, 0} {
-		err = s.env.Store.Within(age)(ctx, mailboxes.RegistrySubject(id), func(r record.Reader) (err error) {
+		err = within(age)(ctx, mailboxes.RegistrySubject(id), func(r record.Reader) (err error) {
 			m, found, err = mailboxes.Find(r, id)
 			return err
 		})

@@ -46,7 +46,7 @@ func (c *call) admitToken(ctx context.Context, writes bool) error {
 		// A read uses neither the secrets nor the workflows, and must not wait for the control group's leader.
 		c.registryAge = access.TokenLife
 	}
-	mailbox, found, err := c.server.mailboxWithin(ctx, id, c.registryAge)
+	mailbox, found, err := findMailbox(ctx, c.server.env.Store.Permissions, id, c.registryAge)
 	if err != nil {
 		return err
 	}

@@ -46,7 +46,7 @@ func (c *call) track(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	to, _, err := c.server.mailboxWithin(ctx, m.To, c.registryAge)
+	to, _, err := findMailbox(ctx, c.server.env.Store.Within, m.To, c.registryAge)
 	if err != nil {
 		return err
 	}
