@@ -152,8 +152,14 @@ func wildcardFits(pattern, value string) bool {
 			return strings.Contains(value, part)
 		}
 	}
-	p, v := 0, 0
-	star, resume := -1, 0
+	// Up to the first star or multi-byte character, bytes can be compared directly. Most values are rejected there.
+	p := 0
+	for ; p < len(pattern) && p < len(value) && pattern[p] != '*' && value[p] < utf8.RuneSelf; p++ {
+		if pattern[p] != '?' && pattern[p] != value[p] {
+			return false
+		}
+	}
+	v, star, resume := p, -1, 0
 	for v < len(value) {
 		_, size := utf8.DecodeRuneInString(value[v:])
 		switch {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"unicode/utf8"
+	"unsafe"
 )
 
 const (
@@ -38,7 +39,8 @@ func (s *Scan) MayMatch(value []byte) bool {
 		return true
 	}
 	test, part := 0, 0
-	for rest, more := string(value), true; more; part++ {
+	text := unsafe.String(unsafe.SliceData(value), len(value)) // a copy would cost as much as the tests
+	for rest, more := text, true; more; part++ {
 		var one string
 		one, rest, more = strings.Cut(rest, string(rune(separator)))
 		for ; test < len(s.tests) && s.tests[test].part == part; test++ {
@@ -82,6 +84,8 @@ type plan struct {
 	// marked [Composite.Selective]. It is 0 if there is no plan.
 	score int
 	few   bool
+	// equal is the number of leading parts that the scans fix.
+	equal int
 }
 
 func (a plan) betterThan(b plan) bool {
@@ -139,7 +143,7 @@ func (p *Profile) planComposite(all []Criterion) plan {
 	// one that passes all the filters.
 	var tests []partTest
 	for i, part := range by.Parts {
-		if asked := part.criterionFor(all); part.PrefixLen == 0 && asked != nil {
+		if asked := part.criterionFor(all); i >= best.equal && part.PrefixLen == 0 && asked != nil {
 			tests = append(tests, partTest{i, *asked})
 		}
 	}
@@ -194,15 +198,15 @@ func (c *Composite) cover(all []Criterion) plan {
 			return plan{}
 		}
 		if spans == nil {
-			return plan{scans: c.scans(heads, nil), score: narrowed}
+			return plan{scans: c.scans(heads, nil), score: narrowed, equal: i}
 		}
-		return plan{scans: c.scans(heads, spans), score: narrowed + 1}
+		return plan{scans: c.scans(heads, spans), score: narrowed + 1, equal: i}
 	}
 	scans := make([]Scan, 0, len(heads)) // heads are whole values now
 	for _, key := range heads {
 		scans = append(scans, Scan{Field: c.Number, Low: key, High: slices.Concat(key, []byte{0})})
 	}
-	return plan{scans: scans, score: narrowed}
+	return plan{scans: scans, score: narrowed, equal: len(c.Parts)}
 }
 
 // span is a run of values of one part.

@@ -95,18 +95,26 @@ func cutPart(b []byte) (part, rest []byte, err error) {
 	if bytes.IndexByte(part, escape) < 0 {
 		return part, rest, nil
 	}
-	out := make([]byte, 0, len(part))
-	for i := 0; i < len(part); i++ {
-		out = append(out, part[i])
-		if part[i] != escape {
+	return appendCutPart(make([]byte, 0, len(part)), b)
+}
+
+// appendCutPart is like cutPart, but appends the part to a buffer.
+func appendCutPart(buffer, b []byte) (part, rest []byte, err error) {
+	for i := 0; i+1 < len(b); i++ {
+		if b[i] != escape {
 			continue
 		}
-		i++
-		if i == len(part) || part[i] != escaped {
+		switch b[i+1] {
+		case terminator:
+			return append(buffer, b[:i]...), b[i+2:], nil
+		case escaped:
+			buffer = append(buffer, b[:i+1]...)
+			b, i = b[i+2:], -1
+		default:
 			return nil, nil, errKey
 		}
 	}
-	return out, rest, nil
+	return nil, nil, errKey
 }
 
 // recordSplit implements the comparer's Split. The version is the suffix of a record key, so Bloom filters are built
@@ -261,14 +269,16 @@ func appendPostingOwner(b []byte, k record.Key) []byte {
 	return appendPart(append(b, byte(k.Table)), k.Rest)
 }
 
+// postingHeader is the length of the space, shard and field with which a posting's key begins.
+const postingHeader = 1 + 2 + 2
+
 // cutPosting decodes a posting key. The value aliases b unless it contains escapes.
 func cutPosting(b []byte) (field uint16, p Posting, err error) {
-	const header = 1 + 2 + 2
-	if len(b) < header {
+	if len(b) < postingHeader {
 		return 0, Posting{}, errKey
 	}
 	field = binary.BigEndian.Uint16(b[3:])
-	value, b, err := cutPart(b[header:])
+	value, b, err := cutPart(b[postingHeader:])
 	if err != nil {
 		return 0, Posting{}, errKey
 	}

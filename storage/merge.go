@@ -166,8 +166,8 @@ func (s *Shard) Thaw() error {
 	return s.store.Flush()
 }
 
-// bothPostings yields a span of postings during folding, merging the keys under both shard IDs in order.
-func (v *View) bothPostings(s span, yield func(Posting, error) bool) {
+// bothPostings is visitPostings during folding. It merges the keys under both shard IDs in order.
+func (v *View) bothPostings(s span, yield func(Posting, error) bool, visit func(*pebble.Iterator) bool) {
 	there := span{renumbered(s.low, v.bounds.Absorbed), spaceSpan(spacePosting, v.bounds.Absorbed).high}
 	if bytes.HasPrefix(s.high, s.low[:3]) { // otherwise it is the last field, which ends with the shard's keys
 		there.high = renumbered(s.high, v.bounds.Absorbed)
@@ -195,7 +195,7 @@ func (v *View) bothPostings(s span, yield func(Posting, error) bool) {
 				next = it
 			}
 		}
-		if next == nil || !v.yieldPosting(next, yield) {
+		if next == nil || !visit(next) {
 			return
 		}
 		next.Next()

@@ -28,6 +28,9 @@ const (
 //
 // Rows are never changed or removed, so a filled run has the sketch of every version since the state that filled it.
 // A run is dropped when too many of its rows may be outdated, and the least recently used runs make room for others.
+//
+// It also keeps the values of long lists (see record.HasCachedLists), such as the birth dates at a crowded postcode.
+// Searches count those rows, so apply drops such a run instead of adding to it.
 type sketchCache struct {
 	maxBytes int
 	// minRun is minSketchedRun, except in tests.
@@ -86,6 +89,16 @@ func (r *sketchRows) add(s Summariser, document, owner []byte) {
 	r.endRow(s.Sketch(document), owner)
 }
 
+// addValue adds the row of a posting in a list, unless its value is too long.
+func (r *sketchRows) addValue(value, owner []byte) {
+	if len(value) > math.MaxUint8 {
+		return
+	}
+	r.tails = append(r.tails, byte(len(value)))
+	r.tails = append(r.tails, value...)
+	r.endRow(Sketch{}, owner)
+}
+
 // endRow completes a row with the rest of its tail.
 func (r *sketchRows) endRow(s Sketch, rest []byte) {
 	r.sketches, r.tails = append(r.sketches, s), append(r.tails, rest...)
@@ -117,7 +130,6 @@ func newSketchCache(maxBytes int) *sketchCache {
 func (c *sketchCache) find(key runKey, v *View) (rows sketchRows, found bool, unfilled *cachedRun) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	defer func() { c.lookups.count(found) }()
 	run := c.runs[key]
 	switch {
 	case run == nil || v.sketchClock < run.since:
@@ -127,6 +139,13 @@ func (c *sketchCache) find(key runKey, v *View) (rows sketchRows, found bool, un
 	}
 	c.recent.MoveToFront(run.element)
 	return run.rows, v.at >= run.index && v.bounds.Generation == run.generation, nil
+}
+
+// countLookUp counts a result of find for a run of covering postings.
+func (c *sketchCache) countLookUp(found bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.lookups.count(found)
 }
 
 // register adds an unfilled run that was found to have the given number of postings, unless it is too short.
@@ -184,6 +203,9 @@ func (c *sketchCache) applyWrites(shard *Shard, writes []*record.Write) {
 	var owner []byte
 	for _, w := range writes {
 		for _, p := range w.Postings {
+			if record.HasCachedLists(p.Field) {
+				c.dropList(shard, p)
+			}
 			if !p.Covers {
 				continue
 			}
@@ -199,6 +221,13 @@ func (c *sketchCache) applyWrites(shard *Shard, writes []*record.Write) {
 				c.grow(run.rows.size() - before)
 			}
 		}
+	}
+}
+
+// dropList drops the run of a posting's list, if there is one. The caller holds c.mu.
+func (c *sketchCache) dropList(shard *Shard, p record.Posting) {
+	if run := c.runs[runKey{shard, p.Field, string(listOf(p.Value))}]; run != nil {
+		c.drop(run)
 	}
 }
 

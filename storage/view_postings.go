@@ -79,12 +79,17 @@ func (v *View) PostingsFrom(field uint16, from Posting, high []byte) iter.Seq2[P
 
 // postings yields the postings in a span.
 func (v *View) postings(s span, yield func(Posting, error) bool) {
+	v.visitPostings(s, yield, func(it *pebble.Iterator) bool { return v.yieldPosting(it, yield) })
+}
+
+// visitPostings calls visit at the key of each posting in a span, until that returns false. It yields its own errors.
+func (v *View) visitPostings(s span, yield func(Posting, error) bool, visit func(*pebble.Iterator) bool) {
 	if err := v.open(); err != nil || v.outgrown {
 		yield(Posting{}, cmp.Or(err, errReshaped))
 		return
 	}
 	if v.bounds.Folding() {
-		v.bothPostings(s, yield)
+		v.bothPostings(s, yield, visit)
 		return
 	}
 	it, err := v.takePostingIterator()
@@ -94,7 +99,7 @@ func (v *View) postings(s span, yield func(Posting, error) bool) {
 	}
 	defer v.returnPostingIterator(it)
 	for at := it.SeekGEWithLimit(s.low, s.high); isBelow(it, at, s.high); at = it.NextWithLimit(s.high) {
-		if !v.yieldPosting(it, yield) {
+		if !visit(it) {
 			return
 		}
 	}
@@ -125,12 +130,21 @@ func (v *View) returnPostingIterator(it *pebble.Iterator) {
 	}
 }
 
+// hasMovedAway reports whether a split has moved the subject of the iterator's posting.
+func (v *View) hasMovedAway(it *pebble.Iterator) bool {
+	if !v.bounds.MigratingKeys() {
+		return false
+	}
+	_, p, err := cutPosting(it.Key())
+	return err == nil && v.bounds.movedAway(p.Key.Subject)
+}
+
 // yieldPosting yields the iterator's posting, unless a split has moved its subject, and reports whether to continue.
 func (v *View) yieldPosting(it *pebble.Iterator, yield func(Posting, error) bool) bool {
-	_, p, err := cutPosting(it.Key())
-	if err == nil && v.bounds.MigratingKeys() && v.bounds.movedAway(p.Key.Subject) {
+	if v.hasMovedAway(it) {
 		return true
 	}
+	_, p, err := cutPosting(it.Key())
 	if err == nil {
 		var cover []byte
 		cover, err = it.ValueAndErr()

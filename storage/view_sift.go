@@ -46,7 +46,9 @@ func (v *View) Sift(field uint16, value []byte, sieve Sieve) iter.Seq2[Posting, 
 		}
 		s := sifter{Sieve: sieve, view: v, key: runKey{v.shard, field, string(value)}, value: value, yield: yield}
 		var err error
-		switch rows, found, unfilled := v.shard.store.sketches.find(s.key, v); {
+		rows, found, unfilled := v.shard.store.sketches.find(s.key, v)
+		v.shard.store.sketches.countLookUp(found)
+		switch {
 		case found:
 			err = s.testCached(rows)
 		case v.bounds.MigratingKeys():
@@ -147,6 +149,12 @@ func (s *sifter) scan(unfilled *cachedRun) error {
 		cache.register(s.key, count, s.Summariser)
 		return nil
 	}
+	return v.fillRun(unfilled, rows)
+}
+
+// fillRun completes a registered run with the rows of a whole scan by the view.
+func (v *View) fillRun(unfilled *cachedRun, rows sketchRows) error {
+	cache := v.shard.store.sketches
 	// The rows describe the newest state in the iterator, which may be ahead of the view's index and bounds.
 	state, found, err := v.newestState()
 	if found && state.Generation == v.bounds.Generation && !state.MigratingKeys() && cache.fits(&rows) {

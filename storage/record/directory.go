@@ -18,6 +18,13 @@ func InDirectory(field uint16) bool {
 	return field == FieldNameAndBirth || field == FieldPastNameAndBirth
 }
 
+// FieldPostcodeAndBirth lists patients by postcode, and then by birth date. Only records with a document have it.
+const FieldPostcodeAndBirth uint16 = 6
+
+// HasCachedLists reports whether the store caches the values of a field's long lists. A list is the postings whose values
+// agree up to the first zero byte. The result affects only speed.
+func HasCachedLists(field uint16) bool { return field == FieldPostcodeAndBirth }
+
 // SkipsSearchIndex reports whether the table's documents are found through postings alone, so that a change to one needs
 // no entry in the index queue.
 func (t Table) SkipsSearchIndex() bool { return t == Quality }

@@ -105,7 +105,7 @@ var profile = sync.OnceValue(func() *index.Profile {
 			named(5, whole(fieldFamilySound), whole(fieldBirth)),
 			// Fuzzy searches that lack a family or given name, and date ranges with a postcode, which about 40 people
 			// share.
-			few(named(6, whole(fieldPostcode), whole(fieldBirth))),
+			few(named(record.FieldPostcodeAndBirth, whole(fieldPostcode), whole(fieldBirth))),
 			// The most selective criteria for a date range.
 			few(named(7, whole(fieldPhone))),
 			few(named(8, whole(fieldEmail))),

@@ -268,15 +268,10 @@ func (s *Search) scan(view *storage.View) error {
 		if len(s.holders) > 0 && !s.holders[i].MayInclude(view) {
 			continue
 		}
-		for posting, err := range view.Postings(scan.Field, scan.Low, scan.High) {
+		mayMatch := func(value []byte) (bool, error) { return scan.MayMatch(value), s.countPostings(1) }
+		for posting, err := range view.PostingsWhere(scan.Field, scan.Low, scan.High, mayMatch) {
 			if err != nil {
 				return err
-			}
-			if err := s.countPostings(1); err != nil {
-				return err
-			}
-			if !scan.MayMatch(posting.Value) {
-				continue
 			}
 			if err := s.consider(view, posting.Key, posting.Document); err != nil || s.Full() {
 				return err
