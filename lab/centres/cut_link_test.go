@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"vertebra/bench/call"
 	"vertebra/cluster"
 	"vertebra/cluster/clustertest"
 	"vertebra/lab/simnet"
@@ -144,9 +145,13 @@ func TestOrdinaryJitterMovesNoLeader(t *testing.T) {
 			return all
 		}
 		before := terms()
+		var token http.Header
 		for second := range testenv.Size(20, 3600) {
 			n := d.nodes[second%centres]
-			d.get(n, kindRead, patientPath(d.read[0]))
+			if second%300 == 0 { // tokens expire
+				token = d.newToken(n, application)
+			}
+			d.send(n, kindRead, call.Request{Method: http.MethodGet, Path: patientPath(d.read[0]), Header: token}, http.StatusOK)
 			writeAnother(t.Context(), n, second/centres)
 			clustertest.Pause(t, time.Second)
 		}
