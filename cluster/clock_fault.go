@@ -35,6 +35,10 @@ func clockNotices(t *shard.Table) []placement.Problem {
 
 // logClockFaults logs each change in whether the node can rely on its clocks, until ctx is done.
 func logClockFaults(ctx context.Context, t *shard.Table) {
+	if outside := t.Host.Machine().Outside; outside != nil {
+		// A starting node may not have asked yet, which is no fault. The loop reports a failure.
+		_, _ = outside.Read(ctx, time.Second)
+	}
 	logged := shard.NoClockFault
 	for {
 		select {
