@@ -18,7 +18,10 @@ const (
 	dialTimeout = 2 * time.Second
 )
 
-var errRejected = errors.New("the clock server rejects queries")
+var (
+	errRejected       = errors.New("the clock server rejects queries")
+	errUnsynchronised = errors.New("the clock server is not synchronised")
+)
 
 // link is the socket to one server. It is not safe for concurrent use.
 type link struct {
@@ -50,8 +53,9 @@ func (l *link) ask(now time.Time, patience time.Duration) (sample, error) {
 		l.rejection, l.restUntil = fmt.Errorf("%w (%s)", errRejected, resp.KissCode), now.Add(rejectionRest)
 		return sample{}, l.rejection
 	}
-	if err := resp.Validate(); err != nil { // such a server may step its clock at any time
-		return sample{}, fmt.Errorf("the clock server is not synchronised: %w", err)
+	if resp.Validate() != nil { // such a server may step its clock at any time
+		// The library would report its stratum of 0 as a kiss of death, which suggests a rate limit.
+		return sample{}, errUnsynchronised
 	}
 	reading, err := readingAt(resp.Timestamps.ServerXmit)
 	return sample{Reading: reading, from: l.socket.remote}, err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"runtime"
 	"sync"
@@ -37,6 +38,9 @@ var (
 //   - One server is used for as long as it works. Its successor begins a new series, so the servers need not agree.
 //     So does a step backwards.
 type Servers struct {
+	// If set before the first use, Log receives a warning when one server has replaced another.
+	Log *slog.Logger
+
 	now func() time.Time
 	// The goroutine that sends the queries owns these fields.
 	links   []*link
@@ -162,7 +166,11 @@ func (s *Servers) send() {
 		if failure != nil {
 			failure = fmt.Errorf("%s: %w", server.address, failure)
 		}
+		previous := s.last.from // only this goroutine writes it
 		s.finish(q, began, response, failure)
+		if s.Log != nil && failure == nil && previous != "" && previous != response.from {
+			s.Log.Warn("changed to another clock server, because the last one failed", "from", previous, "to", response.from)
+		}
 	}
 }
 

@@ -3,6 +3,7 @@ package outside
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"net"
 	"strings"
 	"sync"
@@ -123,6 +124,8 @@ func TestAFailingServerIsReplaced(t *testing.T) {
 		"unsynchronised": {Delay: ms, Unsynchronised: true},
 	} {
 		simulate(t, name, func(r *rig) {
+			var logged strings.Builder
+			r.Log = slog.New(slog.NewTextHandler(&logged, nil))
 			first := r.read(&r.a)
 			r.a.SetFaults(faults)
 			r.b.Step(time.Hour)
@@ -134,6 +137,10 @@ func TestAFailingServerIsReplaced(t *testing.T) {
 			}
 			if r.read(&r.b).Series == first.Series {
 				r.t.Error("the readings of two servers can be compared")
+			}
+			synctest.Wait()
+			if strings.Count(logged.String(), "another clock server") != 1 {
+				r.t.Errorf("the log is %q", &logged)
 			}
 		})
 	}

@@ -39,6 +39,11 @@ func MergeSettings(flags *pflag.FlagSet, environ []string, into any) (unknown []
 	}
 	unknown = readEnviron(flags, environ, given)
 	var wrong []error
+	flags.Visit(func(flag *pflag.Flag) {
+		if list, isList := flag.Value.(pflag.SliceValue); isList && flag.Value.Type() == "stringSlice" {
+			wrong = append(wrong, list.Replace(trimItems(list.GetSlice())))
+		}
+	})
 	for _, name := range slices.Sorted(maps.Keys(given)) {
 		if flag := flags.Lookup(name); !flag.Changed {
 			wrong = append(wrong, given[name].set(flag))
@@ -190,17 +195,22 @@ func readEnviron(flags *pflag.FlagSet, environ []string, over map[string]rawSett
 		}
 		raw := rawSetting{texts: []string{value}, from: name}
 		if _, isList := flags.Lookup(setting).Value.(pflag.SliceValue); isList {
-			raw.texts, raw.list = nil, true
-			for item := range strings.SplitSeq(value, ",") {
-				if item = strings.TrimSpace(item); item != "" {
-					raw.texts = append(raw.texts, item)
-				}
-			}
+			raw.texts, raw.list = trimItems(strings.Split(value, ",")), true
 		}
 		over[setting] = raw
 	}
 	slices.Sort(unknown)
 	return unknown
+}
+
+// trimItems returns the items of a typed list without the spaces around them, and omits empty ones.
+func trimItems(items []string) (trimmed []string) {
+	for _, item := range items {
+		if item = strings.TrimSpace(item); item != "" {
+			trimmed = append(trimmed, item)
+		}
+	}
+	return trimmed
 }
 
 // CommandLineOnly annotates a flag that is read only from the command line, because another command owns its variable.

@@ -20,8 +20,11 @@ func describeMachine(s *Settings, log *slog.Logger) cluster.Machine {
 	timedBy := "the machine's clocks"
 	if len(s.ClockServers) > 0 {
 		timedBy = "a clock server"
-		m.Outside = outside.NewServers(s.ClockServers, new(dial.Dialer).DialContext, time.Now)
-		m.Remedy = "check that a server of --clock-server is synchronised, near, and does not limit this node's queries"
+		servers := outside.NewServers(s.ClockServers, new(dial.Dialer).DialContext, time.Now)
+		servers.Log = log
+		m.Outside = servers
+		m.Remedy = "no server of --clock-server works; check that one is running, synchronised and near, " +
+			"that UDP reaches it, and that it does not limit this node's queries"
 	} else if hostClock := openHostClock(log); hostClock != nil {
 		timedBy = "the host's clock"
 		m.Outside = hostClock
