@@ -29,8 +29,8 @@ type controlSample struct {
 	index uint64
 }
 
-// controlSamples holds what a leader has seen of the control group during its present term. The zero value is ready to
-// use, and it is safe for concurrent use.
+// controlSamples holds a leader's samples of the control group from its present term. The zero value is ready to use,
+// and it is safe for concurrent use.
 type controlSamples struct {
 	mu sync.Mutex
 	// since is when the term was first noted.

@@ -21,8 +21,8 @@ type Store interface {
 	// Within returns a variant of View whose data may be up to age old. An age of 0 is linearizable. It is for
 	// control data and background work: a request reads patients through Call.View, or through View to decide a write.
 	Within(age time.Duration) people.ViewFunc
-	// Permissions is like Within, for records that decide what a caller may see or do. A pause of the machine counts
-	// towards an age of up to two seconds, even if the node cannot notice it.
+	// Permissions is like Within, for the records of a caller's rights. A pause of the machine counts towards an age of
+	// up to two seconds, even if the node cannot notice it.
 	Permissions(age time.Duration) people.ViewFunc
 	// Since returns a variant of View whose data is at least as new as the open view r, for the subject of that view.
 	// Other subjects may be of any age, so it suits only records that never change.

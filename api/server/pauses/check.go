@@ -24,7 +24,7 @@ type Check struct {
 	reliance
 }
 
-// reliance is what a request has taken on trust.
+// reliance holds the look-ups that a request has taken on trust.
 type reliance struct {
 	// If cluster is set, its outside clock must rule out a pause since watched.
 	cluster backend.Cluster

@@ -11,8 +11,8 @@ import (
 	"vertebra/storage/record"
 )
 
-// Permissions returns the view for look-ups that decide what a caller may see or do. Its data is at most age old in real
-// time. A node remembers a pause for [cluster.PauseMemory], so an age beyond that is measured by its own clocks.
+// Permissions returns the view for look-ups of a caller's rights. Its data is at most age old in real time.
+// A node remembers a pause for [cluster.PauseMemory], so an age beyond that is measured by its own clocks.
 func Permissions(c backend.Cluster, age time.Duration) people.ViewFunc {
 	recent, current := backend.ViewFunc(c, cluster.Recent(age)), backend.ViewFunc(c, cluster.Freshness{})
 	if age == 0 {
@@ -27,7 +27,8 @@ func Permissions(c backend.Cluster, age time.Duration) people.ViewFunc {
 			return recent(ctx, subject, look)
 		}
 		check := Postponing(ctx, mark)
-		if check == nil || check.IsWrite() && subject.Slot() != record.ControlSlot { // a leader vouches only for the control group
+		// For a write, a leader vouches only for the control group.
+		if check == nil || check.IsWrite() && subject.Slot() != record.ControlSlot {
 			if c.PausedSince(ctx, mark) {
 				return current(ctx, subject, look)
 			}
@@ -70,7 +71,7 @@ func Confirmed(ctx context.Context, lookUp func(context.Context) error) error {
 	return lookUp(&check)
 }
 
-// readSet is a reader that notes what a look-up has read.
+// readSet is a reader that notes the records that a look-up reads.
 type readSet struct {
 	record.Reader
 	versions []version
@@ -78,7 +79,7 @@ type readSet struct {
 	scanned bool
 }
 
-// version identifies what was read under a key. Its index is 0 for a missing record.
+// version identifies the record that was read under a key. Its index is 0 for a missing record.
 type version struct {
 	key   record.Key
 	index uint64

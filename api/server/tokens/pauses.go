@@ -30,7 +30,7 @@ func (s Store) judge(ctx context.Context, id string, c access.Caller, now time.T
 	return s.judgeByCache(ctx, id, c, now)
 }
 
-// judgeForNow judges a token by what the node has, and leaves it to a check to confirm that with the leader.
+// judgeForNow judges a token by the node's own data, and leaves it to a check to confirm that with the leader.
 func (s Store) judgeForNow(
 	ctx context.Context, check *pauses.Check, mark cluster.PauseMark, id string, c access.Caller, now time.Time,
 ) (access.Caller, bool, error) {
