@@ -30,7 +30,7 @@ const (
 // A run is dropped when too many of its rows may be outdated, and the least recently used runs make room for others.
 //
 // It also keeps the values of long lists (see record.HasCachedLists), such as the birth dates at a crowded postcode.
-// Searches count those rows, so apply drops such a run instead of adding to it.
+// Searches count those rows, so such a run is dropped when it gains a posting, or garbage collection may have taken one.
 type sketchCache struct {
 	maxBytes int
 	// minRun is minSketchedRun, except in tests.
@@ -59,11 +59,11 @@ type cachedRun struct {
 	summariser Summariser
 	// since is the cache's clock at the registration, and then at the fill. Older iterators do not use the run.
 	since uint64
-	// index and generation identify the shard's state that filled the run.
-	filled     bool
-	index      uint64
-	generation uint32
-	rows       sketchRows
+	// index, floor and generation identify the shard's state that filled the run.
+	filled       bool
+	index, floor uint64
+	generation   uint32
+	rows         sketchRows
 	// room is the number of rows that apply may still add.
 	room int
 }
@@ -136,6 +136,9 @@ func (c *sketchCache) find(key runKey, v *View) (rows sketchRows, found bool, un
 		return sketchRows{}, false, nil
 	case !run.filled:
 		return sketchRows{}, false, run
+	case record.HasCachedLists(key.field) && run.floor < key.shard.Floor():
+		c.drop(run)
+		return sketchRows{}, false, nil
 	}
 	c.recent.MoveToFront(run.element)
 	return run.rows, v.at >= run.index && v.bounds.Generation == run.generation, nil
@@ -187,7 +190,7 @@ func (c *sketchCache) fill(run *cachedRun, rows sketchRows, state shardMeta) {
 		rows.endRow(s, added.tail(i))
 	}
 	run.rows, run.filled, run.since = rows, true, c.clock.Add(1)
-	run.index, run.generation = state.index, state.Generation
+	run.index, run.floor, run.generation = state.index, state.floor, state.Generation
 	c.recent.MoveToFront(run.element)
 	c.grow(rows.size() - added.size())
 }

@@ -13,7 +13,7 @@ import (
 type ValueTest func(value []byte) (bool, error)
 
 // PostingsWhere is like Postings, but yields only the postings whose values pass a test. That is much faster if few do. An
-// error from the test ends the iteration. It may yield postings that have since been collected.
+// error from the test ends the iteration.
 func (v *View) PostingsWhere(field uint16, low, high []byte, test ValueTest) iter.Seq2[Posting, error] {
 	return func(yield func(Posting, error) bool) {
 		f := postingFilter{view: v, span: valueSpan(v.shard.id, field, low, high), test: test, yield: yield}

@@ -87,7 +87,7 @@ func TestPostingsWhereEqualsAScan(t *testing.T) {
 	}
 }
 
-func TestAnInterruptedScanFillsNoList(t *testing.T) {
+func TestACachedListIsWholeAndHasNoGarbage(t *testing.T) {
 	r := openReplica(t, NewCrashableMemFS())
 	defer r.close(t)
 	for i := range 2 * minSketchedRun {
@@ -114,4 +114,18 @@ func TestAnInterruptedScanFillsNoList(t *testing.T) {
 			}
 		})
 	}
+
+	must(t, putListed(r.shard, 0, 2, 1))
+	next := r.shard.AppliedIndex() + 1
+	_, err := r.shard.Apply(next, 1, []record.Command{{Kind: record.KindCollect, Floor: next}})
+	must(t, err)
+	withView(func(v *View) {
+		count := 0
+		for range v.PostingsWhere(listedField, []byte{1, 0}, []byte{1, 1}, func([]byte) (bool, error) { return true, nil }) {
+			count++
+		}
+		if count != 2*minSketchedRun-1 {
+			t.Errorf("the list has %d postings after one was collected", count)
+		}
+	})
 }
