@@ -90,6 +90,8 @@ type hidingCluster struct {
 	person record.Record
 }
 
+func (hidingCluster) MarkPauses() cluster.PauseMark { return cluster.PauseMark{} }
+
 func (c hidingCluster) View(ctx context.Context, subject record.Subject, f cluster.Freshness) (backend.View, error) {
 	if subject == c.person.Key.Subject {
 		return lateView{record: c.person, here: true}, nil
