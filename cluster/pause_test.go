@@ -244,7 +244,7 @@ func TestANodeWithoutAnOutsideClockSuspectsAPause(t *testing.T) {
 		c := startCutHolder(t, 3, onMachines("112"))
 		Pause(t, time.Second)
 		for i, want := range []bool{false, false, true} { // the control group cannot continue without the first machine
-			if mark := c.nodes[i].MarkPauses(); mark != (cluster.PauseMark{Suspected: want}) {
+			if mark := c.nodes[i].MarkPauses(); mark.Suspected != want || mark.Watched || (mark.Index != 0) != want {
 				t.Errorf("n%d has the mark %+v", i+1, mark)
 			}
 		}

@@ -214,6 +214,7 @@ func TestAWriterWaitsForItsMember(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		c := startReleasing(t, 6)
 		writer := c.nodeIn("dc3", false)
+		c.move(writer, c.inShard("cy", 1)) // without a replica, it learns of the leader from its first write
 		began := time.Now()
 		c.move(writer, c.inShard("bob", 1))
 		if took := time.Since(began); took > 66*time.Millisecond {
