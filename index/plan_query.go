@@ -21,6 +21,9 @@ func (q *Query) Plan(whole bool) (scans []Scan, open [][]Criterion) {
 	for i, all := range q.Any {
 		plans[i] = profile.plan(all)
 		switch {
+		case q.isSievesRun(plans[i].scans):
+			plans[i].scans[0].tests = nil // the filters apply to only one conjunction
+			return plans[i].scans, nil
 		case plans[i].score == 0:
 			open = append(open, all)
 		case widest < 0 || plans[i].score < plans[widest].score:
@@ -47,6 +50,16 @@ func (q *Query) Plan(whole bool) (scans []Scan, open [][]Criterion) {
 		scans = append(scans, plans[i].scans...)
 	}
 	return scans, open
+}
+
+// isSievesRun reports whether scans read just the postings with the value of the query's sieve. Those have every match, so
+// the other conjunctions need no plan.
+func (q *Query) isSievesRun(scans []Scan) bool {
+	if q.Sieve == nil || q.Sieve.Value == "" || len(scans) != 1 {
+		return false
+	}
+	run, value := scans[0], q.Sieve.Value
+	return run.Field == q.Sieve.Field && string(run.Low) == value && string(run.High) == value+"\x00"
 }
 
 // WithoutEngine returns a copy of q for use when the engine is unavailable. Its plan accepts any applicable composite,

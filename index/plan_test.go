@@ -2,6 +2,7 @@ package index
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -40,7 +41,13 @@ func TestPlan(t *testing.T) {
 			found := p.plan(all)
 			return explain(p, found.scans, found.score > 0)
 		case "query":
-			return explainQuery(t, &Query{Profile: p}, d)
+			q := &Query{Profile: p}
+			if d.HasArg("sieve") {
+				at := slices.IndexFunc(p.Composites, func(c Composite) bool { return c.describe() == "birth" })
+				q.Sieve = &Sieve{Field: p.Composites[at].Number}
+				d.ScanArgs(t, "sieve", &q.Sieve.Value)
+			}
+			return explainQuery(t, q, d)
 		}
 		t.Fatalf("unknown command %q", d.Cmd)
 		return ""

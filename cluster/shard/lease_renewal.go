@@ -6,6 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"vertebra/cluster/background"
 	"vertebra/cluster/base"
 	"vertebra/cluster/rpc"
 	"vertebra/cluster/shard/lease"
@@ -82,7 +83,10 @@ func (t *Table) renewLeases(onlyNew bool) {
 		}
 	}
 	for voter, replicas := range byVoter {
-		t.Host.Background.Run(func() { t.Host.requestPromises(voter, replicas) })
+		t.Host.Background.Run(func() {
+			background.GrowStack()
+			t.Host.requestPromises(voter, replicas)
+		})
 	}
 }
 

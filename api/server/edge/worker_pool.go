@@ -1,6 +1,10 @@
 package edge
 
-import "sync/atomic"
+import (
+	"sync/atomic"
+
+	"vertebra/cluster/background"
+)
 
 // workerPool is the worker pool of one stream. Reusing goroutines avoids growing a new stack for each operation, which costs
 // a twentieth of a write.
@@ -23,7 +27,7 @@ func (c *workerPool) run(work func()) {
 	case c.work <- work:
 	default:
 		go func() {
-			growStack(0)
+			background.GrowStack() // a client may open a stream for each batch
 			for ; work != nil; work = c.next() {
 				work()
 			}
@@ -45,12 +49,3 @@ func (c *workerPool) next() (work func()) {
 
 // close stops the workers once they finish their current work. run must not be called afterwards.
 func (c *workerPool) close() { close(c.done) }
-
-// growStack makes the stack as large as a write needs it, while there is hardly anything to move. Growing it deep in the work, in
-// several steps, is what a client pays that opens a stream for each batch.
-//
-//go:noinline
-func growStack(at int) byte {
-	var room [24 << 10]byte
-	return room[at]
-}
