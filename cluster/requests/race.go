@@ -198,7 +198,7 @@ func (rc *race[T]) askNext(ctx context.Context, now time.Time, paused bool) {
 	for {
 		for _, c := range rc.running {
 			if c.isLive() && !c.overdue {
-				c.overdue, c.paid = rc.router.chooser.Duplicates(rc.work, c.Candidate, c.began, now)
+				c.overdue, c.paid = rc.host.Chooser.Duplicates(rc.work, c.Candidate, c.began, now)
 			}
 		}
 		parts := detour.Assign(rc.candidates(now, paused))
@@ -207,7 +207,7 @@ func (rc *race[T]) askNext(ctx context.Context, now time.Time, paused bool) {
 		}
 		starved := now.Sub(rc.lastCall) >= maxSilence
 		for _, p := range parts {
-			if p.Failures > 0 && !starved && !rc.router.chooser.Repeats(now) {
+			if p.Failures > 0 && !starved && !rc.host.Chooser.Repeats(now) {
 				paused = false // the next pause tries again
 				continue
 			}
@@ -227,7 +227,7 @@ func (rc *race[T]) candidates(now time.Time, paused bool) [][]detour.Candidate {
 		return nil
 	}
 	h := rc.host
-	avoided := slices.AppendSeq(rc.router.chooser.Avoids(now), maps.Keys(h.Detoured()))
+	avoided := slices.AppendSeq(h.Chooser.Avoids(now), maps.Keys(h.Detoured()))
 	busy := slices.ContainsFunc(rc.running, func(c *call[T]) bool { return c.Server == h.Server })
 	lists, all := make([][]detour.Candidate, len(rc.shards)), make([]detour.Candidate, 0, 3*len(rc.shards))
 	for i, s := range rc.shards {
@@ -295,6 +295,7 @@ func (rc *race[T]) start(ctx context.Context, p detour.Part, now time.Time) {
 			c.panicked = recover()
 			rc.ended <- c
 		}()
+		background.GrowStack()
 		if p.Server != rc.host.Server {
 			c.result, c.err = rc.remote(ctx, p.Server, shards)
 		} else if replicas := servingAll(shards); replicas != nil {
@@ -343,7 +344,7 @@ func (rc *race[T]) settle(c *call[T]) error {
 	}
 	now := rc.host.Clock.Base.Now()
 	rc.won = append(rc.won, c)
-	rc.router.chooser.NoteWin(rc.work, c.Candidate, now.Sub(c.began))
+	rc.host.Chooser.NoteWin(rc.work, c.Candidate, now.Sub(c.began))
 	for _, i := range c.Shards {
 		rc.shards[i].served = true
 	}
@@ -357,10 +358,10 @@ func (rc *race[T]) settle(c *call[T]) error {
 			continue
 		}
 		if rival.paid {
-			rc.router.chooser.Refund(rc.work)
+			rc.host.Chooser.Refund(rc.work)
 		}
 		if !rc.awaitsWrite(rival) {
-			rc.router.chooser.NoteLoss(rival.Server, now)
+			rc.host.Chooser.NoteLoss(rival.Server, now)
 		}
 		rc.passOver(rival.Candidate)
 	}

@@ -251,7 +251,7 @@ func TestTheBudgetStarvesNoRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		rt := new(scatteredEnv).newRouter(1)
 		s, began := rt.ShardByID(1), time.Now()
-		for rt.chooser.Repeats(began.Add(time.Minute)) { // the budget is then spent for a minute
+		for rt.Host.Chooser.Repeats(began.Add(time.Minute)) { // the budget is then spent for a minute
 		}
 		rc := race[int]{router: rt, remote: func(context.Context, string, []*shard.Shard) (int, error) {
 			if time.Since(began) < 2*time.Second {

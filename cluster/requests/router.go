@@ -8,7 +8,6 @@ import (
 	"vertebra/cluster/base"
 	"vertebra/cluster/shard"
 	"vertebra/cluster/shard/candidates"
-	"vertebra/cluster/shard/detour"
 	"vertebra/cluster/shard/readtrace"
 	"vertebra/storage/record"
 )
@@ -22,10 +21,9 @@ const (
 
 // Router serves a node's views, transactions and searches on the shards of its table. It is safe for concurrent use.
 //
-// A node has only one, because each has its own budget for repeated calls and its own limit on concurrent searches.
+// A node has only one, because each has its own limit on concurrent searches.
 type Router struct {
 	*shard.Table
-	chooser  detour.Chooser
 	searches candidates.Gate
 	tallies  candidates.TallyCache
 	counts   readCounts

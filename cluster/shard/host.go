@@ -18,6 +18,7 @@ import (
 	"vertebra/cluster/placement"
 	"vertebra/cluster/rpc"
 	"vertebra/cluster/shard/candidates"
+	"vertebra/cluster/shard/detour"
 	"vertebra/cluster/shard/indexer"
 	"vertebra/cluster/shard/leasepolicy"
 	"vertebra/cluster/shard/reach"
@@ -70,6 +71,7 @@ type Host struct {
 	ReadLeases *leasepolicy.Setting
 	LeasePeers leasepolicy.Peers
 	Background Background
+	Chooser    detour.Chooser
 
 	// Store and Index are set when the data directory is opened.
 	Store *storage.Store

@@ -17,7 +17,8 @@ import (
 const memberTimeout = 100 * time.Millisecond
 
 // nearMember returns the member to which a leader may release this node's writes, or "" if there is none. Within the
-// leader's own data centre a release would save no time.
+// leader's own data centre a release would save no time. Nor would it to a neighbour that this node's reads go around,
+// which would probably keep the writer waiting for memberTimeout.
 func (s *Shard) nearMember(leader string) string {
 	h := s.Host
 	if h.Places.Version() < versions.Release11 || !h.isFar(leader) {
@@ -26,8 +27,10 @@ func (s *Shard) nearMember(leader string) string {
 	if s.Serving() != nil {
 		return h.Server
 	}
-	for _, replica := range s.RecentReplicas(h.Clock.Base.Now(), false) {
-		if replica.SameCentre {
+	now := h.Clock.Base.Now()
+	for _, replica := range s.RecentReplicas(now, false) {
+		_, detoured := h.Detoured()[replica.Server]
+		if replica.SameCentre && !detoured && !h.Chooser.HasLost(replica.Server, now) {
 			return replica.Server
 		}
 	}

@@ -160,3 +160,23 @@ func TestOrdinaryJitterMovesNoLeader(t *testing.T) {
 		}
 	})
 }
+
+// A write that is released to a neighbour would wait for it in vain.
+func TestAWriteGoesAroundABadNeighbour(t *testing.T) {
+	// Reading the patient from dc1 takes up to 61 ms, and a commit without a release 82.
+	const limit = 150 * time.Millisecond
+	clustertest.Simulate(t, func(t *testing.T) {
+		d := startDetours(t, 2*centres)
+		neighbours := d.nodesIn(2)
+		defer d.degradeLinks(cut, between(2, 2))()
+		var writes longest
+		began := time.Now()
+		for i, p := range d.patched {
+			n := neighbours[i%len(neighbours)]
+			writes.time(n, began, func() { d.send(n, kindPatch, genderPatch(p, 0), http.StatusOK) })
+		}
+		if writes.took > limit {
+			t.Errorf("a write takes %v (%s)", writes.took, writes.where)
+		}
+	})
+}

@@ -60,6 +60,14 @@ func (c *Chooser) Avoids(now time.Time) (servers []string) {
 	return servers
 }
 
+// HasLost reports whether a node has lost a race lately, and has won none since.
+func (c *Chooser) HasLost(server string, now time.Time) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	l, lost := c.losses[server]
+	return lost && now.Sub(l.at) < avoidFor
+}
+
 // Duplicates reports whether a read should also ask the next candidate, having waited for one since a time. If paid is
 // set, that has used the budget, which [Chooser.Refund] returns.
 func (c *Chooser) Duplicates(work string, asked Candidate, since, now time.Time) (duplicates, paid bool) {

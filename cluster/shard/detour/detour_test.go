@@ -83,6 +83,9 @@ func TestLoserIsProbedUntilItWins(t *testing.T) {
 	if len(c.Avoids(now.Add(probeInterval-1))) != 1 || len(c.Avoids(now.Add(probeInterval))) != 0 {
 		t.Error("the loser is not avoided exactly until the next probe")
 	}
+	if !c.HasLost("a", now.Add(avoidFor-1)) || c.HasLost("a", now.Add(avoidFor)) {
+		t.Error("the loss does not count for exactly avoidFor")
+	}
 	c.NoteWin("view", loser, 0)
 	if duplicates, _ := c.Duplicates("view", loser, now, now); duplicates || len(c.Avoids(now)) != 0 {
 		t.Error("the node is still avoided after a win")
