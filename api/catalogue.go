@@ -15,7 +15,7 @@ import (
 
 // Catalogue returns the record types of the services and the server. Only their declarations may be used: the functions
 // that need a node have none.
-func Catalogue() service.Catalogue { return catalogueOf(declared()).With(nil, serverRecords()...) }
+func Catalogue() service.Catalogue { return catalogueOf(Declared()).With(nil, serverRecords()...) }
 
 // VisibilityPolicy returns the visibility rules of all services.
 func VisibilityPolicy() visibility.Policy { return Catalogue().Visibility() }

@@ -8,7 +8,7 @@ import (
 
 	"vertebra/api/framework/directory"
 	"vertebra/api/server/registry"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 )
 
 // Providers configures how the retrieval proxy reaches the systems that hold records.
@@ -27,7 +27,7 @@ func (e *Edge) isApplication(ctx context.Context, apiKey string) (bool, error) {
 	if e.config.Providers.CheckSandboxAddress != nil {
 		return true, nil
 	}
-	recent := cluster.Recent(directory.MaxAge)
+	recent := base.Recent(directory.MaxAge)
 	_, found, err := registry.Registry{Cluster: e.cluster}.ReadApplication(ctx, apiKey, recent)
 	return found, err
 }

@@ -44,7 +44,7 @@ func Pages(others http.Handler, ready func() error, now func() time.Time) http.H
 		}
 		writePage(w, "text/plain", "ok\n")
 	})
-	known := declared()
+	known := Declared()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		// Bypass the mux for services, because it would redirect paths that they must see unchanged.
 		if s, _ := known.At(r.URL.Path); s == nil {

@@ -5,11 +5,11 @@ import (
 	"slices"
 	"time"
 
+	"vertebra/api/adapter"
 	"vertebra/api/fhir"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
-	"vertebra/api/server/backend"
 	"vertebra/storage/record"
 )
 
@@ -54,7 +54,7 @@ func unlessHeld(timer service.Timer, purge bool) service.Timer {
 			return err
 		case tx.Version(people.HoldsKey(n)) != 0:
 			*tx = *txn.Begin(tx.Untracked(), tx.Subject()) // discards what the timer has written
-			return backend.Postpone(tx, key, now.Add(heldFor))
+			return adapter.Postpone(tx, key, now.Add(heldFor))
 		case purge:
 			tx.Purge(record.Purge{Scope: record.PurgeRecord, Table: key.Table, Rest: key.Rest})
 		}

@@ -6,7 +6,7 @@ import (
 
 	"vertebra/api/framework/mirror"
 	"vertebra/api/server/edge"
-	"vertebra/cluster"
+	"vertebra/cluster/jobs/jobapi"
 	"vertebra/storage/record"
 )
 
@@ -27,7 +27,7 @@ func newFollowers(services edge.Services) followers {
 }
 
 // addTo adds the followers to a node's other caches.
-func (all followers) addTo(caches map[record.Table]cluster.TableCache) {
+func (all followers) addTo(caches map[record.Table]jobapi.TableCache) {
 	for table, f := range all {
 		if other := caches[table]; other != nil {
 			caches[table] = cachePair{f, other}
@@ -40,16 +40,16 @@ func (all followers) addTo(caches map[record.Table]cluster.TableCache) {
 // cachePair passes a table's changes to a follower and to another cache.
 type cachePair struct {
 	*mirror.Follower
-	other cluster.TableCache
+	other jobapi.TableCache
 }
 
-// Reset implements cluster.TableCache.
+// Reset implements jobapi.TableCache.
 func (p cachePair) Reset() {
 	p.Follower.Reset()
 	p.other.Reset()
 }
 
-// Put implements cluster.TableCache.
+// Put implements jobapi.TableCache.
 func (p cachePair) Put(key record.Key, body []byte) {
 	p.Follower.Put(key, body)
 	p.other.Put(key, body)

@@ -23,7 +23,7 @@ import (
 	"vertebra/api/server/tokens"
 	"vertebra/api/server/tokens/published"
 	"vertebra/api/services/prescriptions/message"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/cluster/slowlog"
 )
 
@@ -122,7 +122,7 @@ func New(c Config) (*Edge, error) {
 	e.Indexer = &archive.Indexer{Cluster: c.Cluster, Log: c.Log}
 	e.services = services(e)
 	offer := edge.Endpoints{Services: e.services, Rules: map[string]access.Policy{"access": accessRules()}, ApplicationName: func(ctx context.Context, application string) (string, error) {
-		client, _, err := registry.Registry{Cluster: e.cluster}.ReadApplication(ctx, application, cluster.Freshness{Level: cluster.Positioned})
+		client, _, err := registry.Registry{Cluster: e.cluster}.ReadApplication(ctx, application, base.Freshness{Level: base.Positioned})
 		return client.Name, err
 	}}
 	offer.Override = registry.Registry{Cluster: e.cluster}.Override

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"vertebra/api/adapter"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/api/server/audit"
@@ -18,6 +19,8 @@ import (
 	"vertebra/api/server/tokens"
 	"vertebra/cluster"
 	"vertebra/cluster/background"
+	"vertebra/cluster/base"
+	"vertebra/cluster/jobs/jobapi"
 	"vertebra/cluster/placement"
 	"vertebra/storage/record"
 )
@@ -27,7 +30,7 @@ import (
 //	services := api.NewNode()
 //	node, err := cluster.Start(ctx, services.Complete(config))
 //	services.Started(node)
-//	edge, err := services.Open(api.Config{Cluster: backend.Node{Node: node}, ...})
+//	edge, err := services.Open(api.Config{Cluster: adapter.Node{Node: node}, ...})
 //
 // It is safe for concurrent use.
 type Node struct {
@@ -43,9 +46,10 @@ type Node struct {
 }
 
 // NewNode returns the services of a node that has not started.
-func NewNode() *Node { return newNode(declared()) }
+func NewNode() *Node { return NewNodeWith(Declared()) }
 
-func newNode(all edge.Services) *Node {
+// NewNodeWith is like NewNode, for the given services instead of those of [Declared].
+func NewNodeWith(all edge.Services) *Node {
 	return &Node{declared: all, outbox: newOutbox(all), followers: newFollowers(all)}
 }
 
@@ -68,11 +72,11 @@ func (n *Node) Configure(c cluster.Config) cluster.Config {
 	n.outbox.IsCopy = func() bool { return n.Opened() && n.edge.Load().Deliverer.Cluster.IsCopy() }
 	c.Outbox, c.Follow, c.TaskKind = n.outbox.Rules(), n.outbox.Followers(), n.outbox.Kind
 	n.followers.addTo(c.Follow)
-	c.Timers = mergeMaps(c.Timers, tokens.Timers(), archive.Timers())
-	tasks := map[record.Table]func(*Edge) cluster.TimerTask{
-		record.Hooks:        func(e *Edge) cluster.TimerTask { return e.Deliverer.Task },
-		record.AuditIndexes: func(e *Edge) cluster.TimerTask { return e.Indexer.Due },
-		record.AuditChains:  func(*Edge) cluster.TimerTask { return n.keeper.Due },
+	c.Timers = mergeMaps(c.Timers, tokens.Timers(), archive.Timers(adapter.Postpone))
+	tasks := map[record.Table]func(*Edge) jobapi.TimerTask{
+		record.Hooks:        func(e *Edge) jobapi.TimerTask { return e.Deliverer.Task },
+		record.AuditIndexes: func(e *Edge) jobapi.TimerTask { return e.Indexer.Due },
+		record.AuditChains:  func(*Edge) jobapi.TimerTask { return n.keeper.Due },
 	}
 	c.TaskWork = mergeMaps(c.TaskWork, map[record.Table]background.Kind{
 		record.AuditIndexes: background.AuditIndex, record.AuditChains: background.AuditIndex,
@@ -97,7 +101,7 @@ func (n *Node) Configure(c cluster.Config) cluster.Config {
 			c.Timers[table] = timer.Rule
 		}
 		for table := range s.Hooks.Tasks {
-			tasks[table] = func(e *Edge) cluster.TimerTask { return clusterTask(e.services[i].Hooks.Tasks[table]) }
+			tasks[table] = func(e *Edge) jobapi.TimerTask { return clusterTask(e.services[i].Hooks.Tasks[table]) }
 			c.TaskWork[table] = background.Task
 		}
 		maps.Copy(c.TaskWork, s.Hooks.TaskWork)
@@ -105,20 +109,20 @@ func (n *Node) Configure(c cluster.Config) cluster.Config {
 			c.Queues = append(c.Queues, cluster.Queue(q))
 		}
 		for _, b := range s.Storage.Backfills {
-			c.Backfills = append(c.Backfills, cluster.Backfill{Name: b.Name, Since: b.Since, Table: b.Table, TxnFor: func(rec record.Record) (cluster.BatchTxn, bool) {
+			c.Backfills = append(c.Backfills, cluster.Backfill{Name: b.Name, Since: b.Since, Table: b.Table, TxnFor: func(rec record.Record) (base.BatchTxn, bool) {
 				subject, rule := b.Update(rec)
-				return cluster.BatchTxn{Subject: subject, Rule: txn.Rule(subject, rule)}, rule != nil
+				return base.BatchTxn{Subject: subject, Rule: txn.Rule(subject, rule)}, rule != nil
 			}})
 		}
 	}
 	c.Backfills = append(c.Backfills, cluster.CompressionBackfill())
 	c.Tasks = mergeMaps(c.Tasks)
 	for table, of := range tasks {
-		c.Tasks[table] = func(r record.Reader, key record.Key, now time.Time) (cluster.Job, error) {
+		c.Tasks[table] = func(r record.Reader, key record.Key, now time.Time) (jobapi.Job, error) {
 			if e := n.edge.Load(); e != nil {
 				return of(e)(r, key, now)
 			}
-			return nil, cluster.ErrLater // the replicas start before Open
+			return nil, jobapi.ErrLater // the replicas start before Open
 		}
 	}
 	return c
@@ -164,7 +168,7 @@ func (n *Node) SetBaseURL(url string) { n.outbox.SetBaseURL(url) }
 
 // Checks returns the services' consistency checks for stored records.
 func Checks() (all cluster.RecordChecks) {
-	for _, s := range declared() {
+	for _, s := range Declared() {
 		all = mergeMaps(all, s.Storage.Checks)
 	}
 	return all
@@ -191,13 +195,13 @@ func mergeMaps[K comparable, V any](all ...map[K]V) map[K]V {
 }
 
 // clusterTask adapts a task to the cluster. A panic counts as a failed timer run, and is retried.
-func clusterTask(task service.Task) cluster.TimerTask {
-	return func(r record.Reader, key record.Key, now time.Time) (cluster.Job, error) {
+func clusterTask(task service.Task) jobapi.TimerTask {
+	return func(r record.Reader, key record.Key, now time.Time) (jobapi.Job, error) {
 		job, err := task(r, key, now)
 		if err != nil {
 			return nil, err
 		}
-		return func(ctx context.Context) cluster.TimerFunc {
+		return func(ctx context.Context) jobapi.TimerFunc {
 			var done service.Timer
 			if err := service.RecoverPanic(func() error { done = job(ctx); return nil }); err != nil {
 				return func(record.Reader, record.Key, time.Time) (record.Mutation, error) { return record.Mutation{}, err }

@@ -12,11 +12,21 @@ import (
 	"vertebra/api/services/prescriptions/message"
 	"vertebra/api/services/prescriptions/operations"
 	"vertebra/api/services/quality"
+	"vertebra/cluster"
 	"vertebra/index"
+	"vertebra/storage/record"
 )
 
-// NewOffline returns an engine that runs the services without a node, at a fixed time.
-func NewOffline(now time.Time) (*offline.Engine, error) {
+// Offline gives an import the rules of the services, without a node.
+type Offline struct{}
+
+// FirstRecords returns the first records of the control group of a new cluster.
+func (Offline) FirstRecords(clusterID string, shards, voters int) ([]record.Write, error) {
+	return NewNode().Configure(cluster.Config{Shards: shards, Voters: voters}).FirstRecords(clusterID)
+}
+
+// NewEngine returns an engine that runs the services without a node, at a fixed time.
+func (Offline) NewEngine(now time.Time) (*offline.Engine, error) {
 	return offline.New(now, offlineRules(), func(c edge.Cluster) (*edge.Edge, edge.Services) {
 		e := &Edge{Edge: edge.New(edge.Config{Cluster: c, Random: rand.Reader}), config: Config{Cluster: c}, cluster: c}
 		return e.Edge, services(e)

@@ -10,7 +10,7 @@ import (
 // Rules returns the access policies by service name. An operation without a rule is denied.
 func Rules() map[string]access.Policy {
 	rules := map[string]access.Policy{"access": accessRules()}
-	for _, s := range declared() {
+	for _, s := range Declared() {
 		if s.Access.Policy != nil {
 			rules[s.Name] = s.Access.Policy
 		}
@@ -68,4 +68,4 @@ func KnownScopes() []string {
 }
 
 // ServiceMailboxes returns the IDs of the mailboxes that services read. A sender needs a grant for each of them.
-func ServiceMailboxes() []string { return declared().InboxMailboxes() }
+func ServiceMailboxes() []string { return Declared().InboxMailboxes() }

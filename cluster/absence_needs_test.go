@@ -12,7 +12,7 @@ import (
 	"vertebra/cluster"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/placement"
-	"vertebra/lab/labdisk"
+	"vertebra/lab/diskfault"
 )
 
 // These tests use the fixture of absence_test.go.
@@ -43,9 +43,9 @@ func TestTheNoteOnAGivenUpLogEndsWithTheAbsence(t *testing.T) {
 			a := startAbsence(t)
 			CloseNode(t, a.nodes[2])
 			a.write(70)
-			NoError(t, a.disks[0].Set(labdisk.Faults{AvailableBytes: new(uint64(3 << 19))}))
+			NoError(t, a.disks[0].Set(diskfault.Faults{AvailableBytes: new(uint64(3 << 19))}))
 			Until(t, "the log is given up", func() bool { return a.logEntries(0) < 40 })
-			NoError(t, a.disks[0].Set(labdisk.Faults{}))
+			NoError(t, a.disks[0].Set(diskfault.Faults{}))
 			a.resume(2)
 			Until(t, "the member has caught up", func() bool { return a.replica(2).Visible.Load() >= a.replica(0).Visible.Load() })
 			a.write(writes)
@@ -64,7 +64,7 @@ func TestTheLogIsKeptForAMemberWithAFullDisk(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		a := startAbsence(t)
 		pinLeader(t, a.nodes, 1, "n1")
-		NoError(t, a.disks[2].Set(labdisk.Faults{AvailableBytes: new(uint64(0))}))
+		NoError(t, a.disks[2].Set(diskfault.Faults{AvailableBytes: new(uint64(0))}))
 		Until(t, "n3 is full", a.nodes[2].Host().Disk.IsReadOnly)
 		a.write(70)
 		Pause(t, 20*time.Second)
@@ -93,7 +93,7 @@ func TestTheLogIsKeptForAMemberWithAFullDisk(t *testing.T) {
 		if entries := a.logEntries(1); entries < 70 {
 			t.Errorf("after a restart, a follower keeps only %d entries", entries)
 		}
-		NoError(t, a.disks[2].Set(labdisk.Faults{}))
+		NoError(t, a.disks[2].Set(diskfault.Faults{}))
 	})
 }
 

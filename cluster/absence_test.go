@@ -14,6 +14,7 @@ import (
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
+	"vertebra/lab/diskfault"
 	"vertebra/lab/labdisk"
 	"vertebra/storage"
 	"vertebra/storage/record"
@@ -114,7 +115,7 @@ func TestAFullDiskGivesUpTheLogOfAnAbsentMember(t *testing.T) {
 		if entries := a.logEntries(0); entries < 70 {
 			t.Fatalf("only %d entries are kept", entries)
 		}
-		NoError(t, a.disks[0].Set(labdisk.Faults{AvailableBytes: new(uint64(3 << 19))})) // between the floor and twice the floor
+		NoError(t, a.disks[0].Set(diskfault.Faults{AvailableBytes: new(uint64(3 << 19))})) // between the floor and twice the floor
 		Until(t, "the log is given up", func() bool { return a.logEntries(0) < 40 })
 		a.write(1)
 		status, err := a.nodes[1].Status(t.Context())

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/jobs"
 	"vertebra/cluster/requests"
@@ -25,10 +26,10 @@ func townKey(town string) record.Key {
 // townBackfill returns a backfill that adds each patient to a town's list. It fails once, and counts the records that it
 // examines in asked.
 func townBackfill(asked *atomic.Int64, failed *atomic.Bool) cluster.Backfill {
-	return cluster.Backfill{Name: "towns", Since: versions.Newest, Table: record.Demographics, TxnFor: func(found record.Record) (cluster.BatchTxn, bool) {
+	return cluster.Backfill{Name: "towns", Since: versions.Newest, Table: record.Demographics, TxnFor: func(found record.Record) (base.BatchTxn, bool) {
 		asked.Add(1)
 		name, town, _ := strings.Cut(string(found.Body), "|")
-		return cluster.BatchTxn{Subject: record.Subject(town), Rule: func(v record.Reader) (record.Mutation, error) {
+		return base.BatchTxn{Subject: record.Subject(town), Rule: func(v record.Reader) (record.Mutation, error) {
 			if failed.CompareAndSwap(false, true) {
 				return record.Mutation{}, errors.New("the first fails")
 			}
@@ -48,7 +49,7 @@ func townBackfill(asked *atomic.Int64, failed *atomic.Bool) cluster.Backfill {
 // peopleIn returns the number of residents in a town's list.
 func peopleIn(t *testing.T, n *cluster.Node, town string) int {
 	t.Helper()
-	v, err := n.View(t.Context(), record.Subject(town), cluster.Freshness{})
+	v, err := n.View(t.Context(), record.Subject(town), base.Freshness{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -154,9 +155,9 @@ func TestBackfillsShareOneScan(t *testing.T) {
 				}
 				return record.Mutation{}, nil
 			}
-			txnFor := func(found record.Record) (cluster.BatchTxn, bool) {
+			txnFor := func(found record.Record) (base.BatchTxn, bool) {
 				seen = append(seen, name)
-				return cluster.BatchTxn{Subject: found.Key.Subject, Rule: rule}, true
+				return base.BatchTxn{Subject: found.Key.Subject, Rule: rule}, true
 			}
 			return cluster.Backfill{Name: name, Table: record.Demographics, TxnFor: txnFor}
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/storage"
 	"vertebra/storage/record"
@@ -22,7 +23,7 @@ func TestVoterWithoutStateIsBehind(t *testing.T) {
 		Settle(t, nodes[0])
 		CloseNode(t, nodes[2])
 		merged := Merge(t, nodes[0], 1, 2)
-		id := cluster.ShardID(merged)
+		id := base.ShardID(merged)
 		gate := &gatedDisk{FS: storage.OSFS(), shard: merged, arrived: make(chan struct{}), open: make(chan struct{})}
 		nodes[2] = restart(t, nodes[2], func(c *cluster.Config) { c.Shards, c.FS = 2, gate }, nodes)
 		release := sync.OnceFunc(func() { close(gate.open) })
@@ -31,7 +32,7 @@ func TestVoterWithoutStateIsBehind(t *testing.T) {
 
 		starting, cancel := context.WithTimeout(t.Context(), 15*time.Second)
 		defer cancel()
-		if err := nodes[2].AwaitServing(starting); !errors.Is(err, cluster.ErrCatchingUp) {
+		if err := nodes[2].AwaitServing(starting); !errors.Is(err, base.ErrCatchingUp) {
 			t.Errorf("the node's start ends with %v", err)
 		}
 		if s := currentStatus(t, nodes[0]); s.Healthy || s.CanStop("n2").CanStop {

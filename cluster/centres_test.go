@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
@@ -72,7 +73,7 @@ func writeAndFind(writer, reader *cluster.Node, subject record.Subject) error {
 	if err != nil {
 		return fmt.Errorf("write: %w", err)
 	}
-	v, err := reader.View(ctx, subject, cluster.Freshness{})
+	v, err := reader.View(ctx, subject, base.Freshness{})
 	if err != nil {
 		return fmt.Errorf("view: %w", err)
 	}
@@ -85,7 +86,7 @@ func writeAndFind(writer, reader *cluster.Node, subject record.Subject) error {
 	if err != nil {
 		return err
 	}
-	if found, err := reader.Search(ctx, q, cluster.Freshness{}); err != nil || len(found.Matches) != 1 {
+	if found, err := reader.Search(ctx, q, base.Freshness{}); err != nil || len(found.Matches) != 1 {
 		return fmt.Errorf("search found %v: %v", found.Matches, err)
 	}
 	return nil

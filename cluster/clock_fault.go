@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
 )
@@ -59,12 +60,12 @@ func logClockFaults(ctx context.Context, t *shard.Table) {
 	}
 }
 
-// MarkPauses returns a mark for a request that has arrived, and will rely on look-ups with [Recent] in the control
+// MarkPauses returns a mark for a request that has arrived, and will rely on look-ups with [base.Recent] in the control
 // group. It does not block.
-func (n *Node) MarkPauses() PauseMark { return n.table.MarkPauses() }
+func (n *Node) MarkPauses() base.PauseMark { return n.table.MarkPauses() }
 
 // PausedSince reports whether a pause of the machine may have made those look-ups older than they seemed. It shares the
 // reading of the outside clock that a read has taken since the mark.
-func (n *Node) PausedSince(ctx context.Context, mark PauseMark) bool {
+func (n *Node) PausedSince(ctx context.Context, mark base.PauseMark) bool {
 	return n.table.PausedSince(ctx, mark)
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/shard/outside"
 	"vertebra/lab/simntp"
@@ -71,7 +72,7 @@ func TestReadsSucceedWhileTheClockServerFails(t *testing.T) {
 			server.SetFaults(faults)
 			for range 50 {
 				began := time.Now()
-				Get(t, c.nodes[2], c.subjects[0], cluster.Freshness{})
+				Get(t, c.nodes[2], c.subjects[0], base.Freshness{})
 				if took := time.Since(began); took > 50*time.Millisecond {
 					t.Errorf("a read took %v", took)
 				}

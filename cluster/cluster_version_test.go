@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
-	"vertebra/cluster/control"
 	"vertebra/cluster/rpc"
 	"vertebra/cluster/shard"
 	"vertebra/cluster/versions"
@@ -92,7 +92,7 @@ func TestMixedBuilds(t *testing.T) {
 		}
 		CloseNode(t, nodes[2])
 		nodes[2] = restart(t, nodes[2], olderBuild, nodes)
-		if err := <-nodes[2].Failed(); !strings.Contains(err.Error(), control.ErrTooOld.Error()) {
+		if err := <-nodes[2].Failed(); !strings.Contains(err.Error(), base.ErrTooOld.Error()) {
 			t.Errorf("a node that went back to the older build: %v", err)
 		}
 	})

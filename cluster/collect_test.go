@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/jobs"
 	"vertebra/cluster/requests"
@@ -30,7 +31,7 @@ func TestCollectionIsInvisible(t *testing.T) {
 				return
 			default:
 			}
-			v, err := n.View(t.Context(), "s3", cluster.Freshness{})
+			v, err := n.View(t.Context(), "s3", base.Freshness{})
 			if err != nil {
 				done <- err
 				return
@@ -55,7 +56,7 @@ func TestCollectionIsInvisible(t *testing.T) {
 	}
 	for i := range 10 {
 		subject := record.Subject(fmt.Sprint("s", i))
-		if body, version := Get(t, n, subject, cluster.Freshness{}); version != 10 || body != fmt.Sprintf("name%d|leeds", 90+i) {
+		if body, version := Get(t, n, subject, base.Freshness{}); version != 10 || body != fmt.Sprintf("name%d|leeds", 90+i) {
 			t.Errorf("%d: %q version %d", i, body, version)
 		}
 		if of, _ := Find(t, n, FieldName, fmt.Sprint("name", i), 5); len(of) != 0 {
@@ -125,8 +126,8 @@ func TestReadOfRemovedReplicaIsRetried(t *testing.T) {
 		n := StartNode(t, NodeConfig(t.TempDir()))
 		defer CloseNode(t, n)
 		view := &cluster.View{Reading: droppedView{}}
-		if _, _, err := view.Get(record.Key{}); !errors.Is(err, cluster.ErrUnavailable) {
-			t.Errorf("a read: %v, want %v", err, cluster.ErrUnavailable)
+		if _, _, err := view.Get(record.Key{}); !errors.Is(err, base.ErrUnavailable) {
+			t.Errorf("a read: %v, want %v", err, base.ErrUnavailable)
 		}
 		for _, heard := range []bool{true, false} {
 			d := requests.Txn{Shard: n.Table().ShardOf("s"), Subject: "s", Rule: func(v record.Reader) (record.Mutation, error) {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/shard"
 	"vertebra/cluster/versions"
@@ -23,7 +24,7 @@ type storedPatient struct {
 
 func inspectPatient(t *testing.T, n *cluster.Node, subject record.Subject) (p storedPatient) {
 	t.Helper()
-	v, err := n.View(t.Context(), subject, cluster.Freshness{})
+	v, err := n.View(t.Context(), subject, base.Freshness{})
 	if err != nil {
 		t.Fatal(err)
 	}

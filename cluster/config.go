@@ -16,6 +16,7 @@ import (
 	"vertebra/cluster/faultpoint"
 	"vertebra/cluster/health"
 	"vertebra/cluster/jobs"
+	"vertebra/cluster/jobs/jobapi"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
 	"vertebra/cluster/shard/candidates"
@@ -84,20 +85,20 @@ type Config struct {
 	Documents map[record.Table]func(record.Reader, record.Record, time.Time) (index.Document, error)
 	// Backfills lists the migrations that complete records written by earlier releases.
 	Backfills []Backfill
-	// Timers holds the rule that runs when a record of each table comes due; see [TimerFunc].
-	Timers map[record.Table]TimerFunc
-	// Tasks holds the timers that have effects outside the cluster; see [TimerTask].
-	Tasks map[record.Table]TimerTask
+	// Timers holds the rule that runs when a record of each table comes due; see [jobapi.TimerFunc].
+	Timers map[record.Table]jobapi.TimerFunc
+	// Tasks holds the timers that have effects outside the cluster; see [jobapi.TimerTask].
+	Tasks map[record.Table]jobapi.TimerTask
 	// TaskKind classifies a record's task. If it is nil or returns an unnamed kind, tasks are classified by table.
-	TaskKind func(record.Key) TaskKind
+	TaskKind func(record.Key) jobapi.TaskKind
 	// TaskWork holds the kind of background work of each table whose tasks compute. Other tasks never wait for a core.
 	TaskWork map[record.Table]background.Kind
 	// Queues lists the tables whose entries count as a backlog.
 	Queues []Queue
 	// Outbox delivers events. If nil, events stay queued.
-	Outbox *Outbox
+	Outbox *jobapi.Outbox
 	// Follow holds the observers of changes to control group tables.
-	Follow map[record.Table]TableCache
+	Follow map[record.Table]jobapi.TableCache
 	// If set, Exchange is state that nodes exchange periodically, such as quota counts.
 	Exchange *control.PeriodicExchange
 	// Clock is the time source. If nil, the system clock is used.

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/versions"
 	"vertebra/index"
@@ -68,7 +69,7 @@ func (m *mover) move(ctx context.Context, n *cluster.Node, version uint64) bool 
 func (m *mover) observations() map[string]func(context.Context, *cluster.Node) (uint64, error) {
 	return map[string]func(context.Context, *cluster.Node) (uint64, error){
 		"read": func(ctx context.Context, n *cluster.Node) (uint64, error) {
-			v, err := n.View(prefetch.With(ctx, &prefetch.Hint{}), m.subject, cluster.Freshness{})
+			v, err := n.View(prefetch.With(ctx, &prefetch.Hint{}), m.subject, base.Freshness{})
 			if err != nil {
 				return 0, err
 			}
@@ -95,7 +96,7 @@ func (m *mover) observations() map[string]func(context.Context, *cluster.Node) (
 func (m *mover) search(ctx context.Context, n *cluster.Node, name record.Subject) (uint64, error) {
 	before := m.seen.Load()
 	q, _ := ParseQuery(fmt.Appendf(nil, "5 %d %s", FieldName, string(name)))
-	found, err := n.Search(ctx, q, cluster.Freshness{})
+	found, err := n.Search(ctx, q, base.Freshness{})
 	if err != nil {
 		return 0, err
 	}
@@ -179,10 +180,10 @@ func (c *movingCluster) load(ctx context.Context) {
 	round := 0
 	c.each(ctx, time.Second, func(ctx context.Context) {
 		round++
-		var batch []cluster.BatchTxn
+		var batch []base.BatchTxn
 		for i := range 1200 {
 			subject := record.Subject(fmt.Sprint("bulk", round, "-", i))
-			batch = append(batch, cluster.BatchTxn{Subject: subject, Rule: Put(subject, "bulk", "")})
+			batch = append(batch, base.BatchTxn{Subject: subject, Rule: Put(subject, "bulk", "")})
 		}
 		c.nodes[0].Load().UpdateAll(ctx, batch)
 	})
@@ -196,7 +197,7 @@ func (c *movingCluster) switchLeases(ctx context.Context) {
 }
 
 // leader returns the node that leads a random data shard, counted from 0.
-func (c *movingCluster) leader() (node int, id cluster.ShardID) {
+func (c *movingCluster) leader() (node int, id base.ShardID) {
 	shards := c.nodes[0].Load().Table().Shards()[1:]
 	id = shards[rand.IntN(len(shards))].ID
 	for i := range c.nodes {
@@ -227,15 +228,15 @@ func (c *movingCluster) kill(node int) {
 
 func (c *movingCluster) injectFaults(rounds int) {
 	for round := range rounds {
-		for _, fault := range []func(leader int, id cluster.ShardID){
-			func(leader int, _ cluster.ShardID) { c.cut(leader) },
-			func(leader int, id cluster.ShardID) {
+		for _, fault := range []func(leader int, id base.ShardID){
+			func(leader int, _ base.ShardID) { c.cut(leader) },
+			func(leader int, id base.ShardID) {
 				if r := c.nodes[leader].Load().Table().ShardByID(id).LocalLeader(); r != nil {
 					_ = r.Transfer(c.t.Context(), "")
 				}
 			},
-			func(leader int, _ cluster.ShardID) { c.kill((leader + round) % len(c.nodes)) },
-			func(leader int, _ cluster.ShardID) { c.cut((leader + 1) % len(c.nodes)) },
+			func(leader int, _ base.ShardID) { c.kill((leader + round) % len(c.nodes)) },
+			func(leader int, _ base.ShardID) { c.cut((leader + 1) % len(c.nodes)) },
 		} {
 			Pause(c.t, 3*time.Second)
 			fault(c.leader())

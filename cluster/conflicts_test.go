@@ -45,7 +45,7 @@ func startFarReader(t *testing.T, nodes int, changes ...func(*cluster.Config)) *
 	return f
 }
 
-func (f *farReader) leaderOf(id cluster.ShardID) *cluster.Node {
+func (f *farReader) leaderOf(id base.ShardID) *cluster.Node {
 	for _, n := range f.nodes {
 		if n.Table().ShardByID(id).LocalLeader() != nil {
 			return n
@@ -79,7 +79,7 @@ func (f *farReader) waits(what string, want bool, read func()) {
 // view opens a view for one subject, as the services' reads do.
 func (f *farReader) view(subject record.Subject) *cluster.View {
 	f.t.Helper()
-	v, err := f.reader.View(prefetch.With(f.t.Context(), &prefetch.Hint{}), subject, cluster.Freshness{})
+	v, err := f.reader.View(prefetch.With(f.t.Context(), &prefetch.Hint{}), subject, base.Freshness{})
 	if err != nil {
 		f.t.Fatal(err)
 	}
@@ -97,7 +97,7 @@ func (f *farReader) expectBody(v *cluster.View, subject record.Subject, want str
 func (f *farReader) search(field index.Field, value string, want ...string) requests.SearchResult {
 	f.t.Helper()
 	q, _ := ParseQuery(fmt.Appendf(nil, "5 %d %s", field, value))
-	found, err := f.reader.Search(f.t.Context(), q, cluster.Freshness{})
+	found, err := f.reader.Search(f.t.Context(), q, base.Freshness{})
 	var got []string
 	for _, m := range found.Matches {
 		got = append(got, m.Subject)
@@ -118,12 +118,12 @@ func subjectWhere(prefix string, is func(record.Subject) bool) record.Subject {
 }
 
 // inShard returns a new subject in a shard.
-func (f *farReader) inShard(prefix string, id cluster.ShardID) record.Subject {
+func (f *farReader) inShard(prefix string, id base.ShardID) record.Subject {
 	return subjectWhere(prefix, func(s record.Subject) bool { return f.reader.Table().ShardOf(s).ID == id })
 }
 
 // eachLayout runs a test for both shards, with one node in each data centre and with two.
-func eachLayout(t *testing.T, test func(f *farReader, id cluster.ShardID)) {
+func eachLayout(t *testing.T, test func(f *farReader, id base.ShardID)) {
 	t.Parallel()
 	for _, nodes := range []int{3, 6} {
 		RunSimulated(t, fmt.Sprint(nodes, " nodes"), func(t *testing.T) {
@@ -138,7 +138,7 @@ func eachLayout(t *testing.T, test func(f *farReader, id cluster.ShardID)) {
 }
 
 func TestAReadWaitsOnlyForItsSubject(t *testing.T) {
-	eachLayout(t, func(f *farReader, id cluster.ShardID) {
+	eachLayout(t, func(f *farReader, id base.ShardID) {
 		ann := f.inShard("ann", id)
 		neighbour := subjectWhere("neighbour", func(s record.Subject) bool { return s.Slot() == ann.Slot() })
 		f.write(ann, Put(ann, "ann", "leeds"))
@@ -148,7 +148,7 @@ func TestAReadWaitsOnlyForItsSubject(t *testing.T) {
 		f.waits("a read of another subject in the slot", false, func() { f.expectBody(f.view(ann), ann, "ann|leeds") })
 		v := f.view(ann)
 		_, _, err := v.Get(PatientKey(neighbour))
-		if !errors.Is(err, cluster.ErrUnavailable) || v.Covers(neighbour) {
+		if !errors.Is(err, base.ErrUnavailable) || v.Covers(neighbour) {
 			f.t.Errorf("a view for one subject reads another with a pending write: %v", err)
 		}
 		for _, err := range v.Scan(neighbour, record.Demographics) {
@@ -157,7 +157,7 @@ func TestAReadWaitsOnlyForItsSubject(t *testing.T) {
 			}
 		}
 		v.Close()
-		v, err = f.reader.View(f.t.Context(), ann, cluster.Freshness{})
+		v, err = f.reader.View(f.t.Context(), ann, base.Freshness{})
 		if err != nil {
 			f.t.Fatal(err)
 		}
@@ -177,7 +177,7 @@ func putMerged(subject record.Subject, name string, survivor record.Subject) bas
 }
 
 func TestASearchWaitsOnlyForAConflict(t *testing.T) {
-	eachLayout(t, func(f *farReader, id cluster.ShardID) {
+	eachLayout(t, func(f *farReader, id base.ShardID) {
 		ann, bob, survivor := f.inShard("ann", id), f.inShard("bob", id), f.inShard(fmt.Sprint("survivor", id), 3-id)
 		name, town := fmt.Sprint("ann", id), fmt.Sprint("town", id)
 		f.write(ann, Put(ann, name, town))
@@ -216,7 +216,7 @@ func (f *farReader) viewAt(found requests.SearchResult, subject record.Subject) 
 
 func TestARejectionWaitsOnlyForWhatItRead(t *testing.T) {
 	errMissing := errors.New("missing")
-	eachLayout(t, func(f *farReader, id cluster.ShardID) {
+	eachLayout(t, func(f *farReader, id base.ShardID) {
 		ann, bob := f.inShard("ann", id), f.inShard("bob", id)
 		requires := func(other record.Subject) error {
 			ctx, cancel := context.WithTimeout(f.t.Context(), 5*time.Second)

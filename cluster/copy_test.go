@@ -15,6 +15,7 @@ import (
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
 	"vertebra/consensus"
+	"vertebra/lab/diskfault"
 	"vertebra/lab/labdisk"
 	"vertebra/lab/testenv"
 	"vertebra/storage"
@@ -209,7 +210,7 @@ func TestACopyGivesWayToWrites(t *testing.T) {
 			t.Fatalf("%d entries are retained", entries)
 		}
 		for _, disk := range c.disks {
-			NoError(t, disk.Set(labdisk.Faults{AvailableBytes: new(uint64(3 << 19))}))
+			NoError(t, disk.Set(diskfault.Faults{AvailableBytes: new(uint64(3 << 19))}))
 		}
 		Until(t, "the log is released", func() bool { return c.longestLog() < retainedEntries })
 		c.write(t)

@@ -17,6 +17,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/faultpoint"
 	"vertebra/cluster/shard"
@@ -66,7 +67,7 @@ func startCutHolder(t *testing.T, nodes int, change func(*cluster.Config)) *cutH
 		Update(t, c.nodes[0], subject, record.RequestID{}, Put(subject, "old", "leeds"))
 		c.subjects = append(c.subjects, subject)
 	}
-	for id := range cluster.ShardID(3) {
+	for id := range base.ShardID(3) {
 		pinLeader(t, c.nodes, id, "n1")
 	}
 	return c
@@ -181,14 +182,14 @@ func (c *cutHolder) check(writer, holder int) {
 func (c *cutHolder) read(node int, subject record.Subject) {
 	ctx, cancel := context.WithTimeout(c.t.Context(), 5*time.Millisecond)
 	defer cancel()
-	if v, err := c.nodes[node].View(ctx, subject, cluster.Freshness{}); err == nil {
+	if v, err := c.nodes[node].View(ctx, subject, base.Freshness{}); err == nil {
 		if found, _, err := v.Get(PatientKey(subject)); err == nil && found.Version < 2 {
 			c.t.Errorf("stale read of %s", string(subject))
 		}
 		v.Close()
 	}
 	q, _ := ParseQuery(fmt.Appendf(nil, "5 %d %s", FieldName, string(subject)))
-	if found, err := c.nodes[node].Search(ctx, q, cluster.Freshness{}); err == nil && len(found.Matches) == 0 {
+	if found, err := c.nodes[node].Search(ctx, q, base.Freshness{}); err == nil && len(found.Matches) == 0 {
 		c.t.Errorf("stale search for %s", string(subject))
 	}
 }

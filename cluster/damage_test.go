@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
-	"vertebra/cluster/datadir"
 	"vertebra/lab/testenv"
 	"vertebra/storage"
 	"vertebra/storage/record"
@@ -66,7 +66,7 @@ func restart(t testing.TB, was *cluster.Node, with func(*cluster.Config), others
 		config.Network.Join = []string{others[0].Control().Connections.Gossip.Address()}
 		config.Network.Expect = 3
 		n, err := cluster.Start(t.Context(), config)
-		if errors.Is(err, datadir.ErrDamaged) {
+		if errors.Is(err, base.ErrDamaged) {
 			t.Log("did not start:", err)
 			continue // as a supervisor would
 		}
@@ -79,7 +79,7 @@ func restart(t testing.TB, was *cluster.Node, with func(*cluster.Config), others
 			return n
 		}
 		err = <-n.Failed()
-		if !errors.Is(err, datadir.ErrDamaged) {
+		if !errors.Is(err, base.ErrDamaged) {
 			t.Fatal(err)
 		}
 		t.Log("ended:", err)
@@ -227,7 +227,7 @@ func TestStandaloneNodeRejectsCorruption(t *testing.T) {
 		r := rand.New(rand.NewPCG(1, 1))
 		file := flip(t, dir, "log/*.log", r)
 		before := treeOf(t, dir)
-		if _, err := cluster.Start(t.Context(), NodeConfig(dir)); !errors.Is(err, datadir.ErrDamaged) || !strings.Contains(err.Error(), file) {
+		if _, err := cluster.Start(t.Context(), NodeConfig(dir)); !errors.Is(err, base.ErrDamaged) || !strings.Contains(err.Error(), file) {
 			t.Fatalf("started, or did not name %s: %v", file, err)
 		}
 		if after := treeOf(t, dir); after != before {
@@ -281,11 +281,11 @@ func TestUnreadSearchIndex(t *testing.T) {
 		if of, _ := Find(t, last, FieldTown, "leeds", people); len(of) != people {
 			t.Errorf("%d of %d found", len(of), people)
 		}
-		if err := <-last.Failed(); !errors.Is(err, datadir.ErrDamaged) {
+		if err := <-last.Failed(); !errors.Is(err, base.ErrDamaged) {
 			t.Fatalf("the node goes on: %v", err)
 		}
 		cluster.OnGroupFailure(cluster.Replicas(last), nil, errors.New("applying")) // a raft group may report the corruption first
-		if err := <-last.Failed(); !errors.Is(err, datadir.ErrDamaged) {
+		if err := <-last.Failed(); !errors.Is(err, base.ErrDamaged) {
 			t.Errorf("the group's failure does not name the damage: %v", err)
 		}
 		_ = last.Close()
@@ -384,7 +384,7 @@ func TestDataDirectoryKeys(t *testing.T) {
 		}
 		n = StartNode(t, with(2, 3))
 		defer CloseNode(t, n)
-		if body, _ := Get(t, n, "s7", cluster.Freshness{}); body != "name7|leeds" {
+		if body, _ := Get(t, n, "s7", base.Freshness{}); body != "name7|leeds" {
 			t.Fatalf("read %q", body)
 		}
 	})
@@ -440,7 +440,7 @@ func TestKeysAreRotated(t *testing.T) {
 			t.Fatal(err)
 		}
 		for i := range 30 {
-			if body, _ := Get(t, n, record.Subject(fmt.Sprint("s", i)), cluster.Freshness{}); body != fmt.Sprintf("name%d|leeds", i) {
+			if body, _ := Get(t, n, record.Subject(fmt.Sprint("s", i)), base.Freshness{}); body != fmt.Sprintf("name%d|leeds", i) {
 				t.Fatalf("read %q", body)
 			}
 		}

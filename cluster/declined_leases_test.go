@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/storage/record"
 )
@@ -19,7 +20,7 @@ func (f *farReader) expectWrites(subject record.Subject, want ...time.Duration) 
 		var took []time.Duration
 		for range 9 {
 			for _, reader := range f.nodes {
-				Get(f.t, reader, subject, cluster.Freshness{})
+				Get(f.t, reader, subject, base.Freshness{})
 			}
 			began := time.Now()
 			Update(f.t, n, subject, record.RequestID{}, Put(subject, "ann", "leeds"))
@@ -64,7 +65,7 @@ func TestWritesDoNotWaitForADecliningNode(t *testing.T) {
 		pinLeader(t, f.nodes, 1, "n3")
 		f.expectWrites(ann, 110, 110, 70)
 		f.waits("a read at the leader", true, read)
-		f.waits("a read at its follower", false, func() { Get(t, f.nodes[1], ann, cluster.Freshness{}) })
+		f.waits("a read at its follower", false, func() { Get(t, f.nodes[1], ann, base.Freshness{}) })
 	})
 }
 

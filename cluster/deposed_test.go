@@ -14,8 +14,10 @@ import (
 	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/jobs"
+	"vertebra/cluster/jobs/jobapi"
 	"vertebra/cluster/shard"
 	"vertebra/cluster/versions"
+	"vertebra/lab/diskfault"
 	"vertebra/lab/labdisk"
 	"vertebra/lab/testenv"
 	"vertebra/storage/record"
@@ -31,7 +33,7 @@ func TestDeposedLeaderKeepsDeliveryOrder(t *testing.T) {
 		nodes := StartCluster(t, 3, func(c *cluster.Config) {
 			p.Configure(c)
 			c.Shards = 1
-			c.Outbox.Match = func(v record.Reader, e cluster.Event) ([]cluster.Delivery, error) {
+			c.Outbox.Match = func(v record.Reader, e jobapi.Event) ([]jobapi.Delivery, error) {
 				if v.(*cluster.View).Of.Host != deposed.Load() {
 					<-released // hold back the new leader
 				}
@@ -55,7 +57,7 @@ func TestDeposedLeaderKeepsDeliveryOrder(t *testing.T) {
 			}
 			return m, err
 		})
-		Get(t, n, "s", cluster.Freshness{})
+		Get(t, n, "s", base.Freshness{})
 		r := n.Table().Shards()[1].Local()
 		resume := sync.OnceFunc(r.StallApply()) // nothing becomes visible here
 		defer resume()                          // or a failing test would hang
@@ -94,14 +96,14 @@ func TestADeposedLeaderCollectsOnce(t *testing.T) {
 		}
 		leader, _ := leading(t, nodes)
 		n := nodes[slices.IndexFunc(nodes, func(n *cluster.Node) bool { return n != leader })]
-		Get(t, n, "s", cluster.Freshness{})
+		Get(t, n, "s", base.Freshness{})
 		r, collection := n.Table().Shards()[1].Local(), record.Command{Kind: record.KindCollect}
 		collection.Floor = r.Visible.Load()
 		RetryUntilLeader(t, func() error {
 			_, err := r.Shard.Propose(t.Context(), collection)
 			return err
 		})
-		Get(t, n, "s", cluster.Freshness{})
+		Get(t, n, "s", base.Freshness{})
 		resume := r.StallApply() // nothing becomes visible here
 		defer resume()
 		before := leader.Table().Shards()[1].Local().Visible.Load()
@@ -124,7 +126,7 @@ func TestDeposedLeaderDoesNotCompleteScan(t *testing.T) {
 	Settle(t, nodes[0])
 	sick, _ := leading(t, nodes)
 	healthy := nodes[slices.IndexFunc(nodes, func(n *cluster.Node) bool { return n != sick })]
-	disks.set(t, sick, labdisk.Faults{FsyncDelay: labdisk.Duration(time.Hour)})
+	disks.set(t, sick, diskfault.Faults{FsyncDelay: diskfault.Duration(time.Hour)})
 	Update(t, healthy, "s", record.RequestID{}, Put("s", "ann", "leeds"))
 	r := sick.Table().Shards()[1].Local()
 	if !r.Established() {

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
-	"vertebra/cluster/datadir"
 	"vertebra/cluster/shard"
 	"vertebra/storage"
 )
@@ -70,7 +70,7 @@ func TestALoneNodeWithoutItsStateDoesNotStart(t *testing.T) {
 			t.Fatal(err)
 		}
 		n, err := cluster.Start(t.Context(), crashed)
-		if !errors.Is(err, datadir.ErrDamaged) {
+		if !errors.Is(err, base.ErrDamaged) {
 			t.Errorf("started: %v", err)
 		}
 		if err == nil {

@@ -11,7 +11,7 @@
 //     error, Update acts as a linearizable read.
 //   - On each node, transactions on one subject run one at a time, in arrival order. Conflicting transactions from
 //     different nodes queue at the leader from their second attempt.
-//   - Every queue is bounded, and a full queue returns a [RetryError].
+//   - Every queue is bounded, and a full queue returns a [base.RetryError].
 //
 // The package is independent of FHIR. All commands and tests create nodes with [Start]. See DESIGN.md for the design.
 package cluster

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/storage/record"
 )
@@ -46,7 +47,7 @@ func BenchmarkEncryption(b *testing.B) {
 	}
 	for b.Loop() {
 		for how, n := range nodes {
-			turn(how+"-CPU-µs/read", 2000, func(i int) { Get(b, n, subject(i), cluster.Freshness{}) })
+			turn(how+"-CPU-µs/read", 2000, func(i int) { Get(b, n, subject(i), base.Freshness{}) })
 			turn(how+"-CPU-µs/search", 500, func(i int) {
 				if of, _ := Find(b, n, FieldTown, fmt.Sprint("town", i%people), 5); len(of) != 1 {
 					b.Fatal(of)

@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
@@ -52,7 +53,7 @@ func startFailingCentre(t *testing.T, count, centre int, changes ...func(*cluste
 }
 
 // voterInCentre returns the ID of a node in the failing data centre that is a voter of a shard.
-func (f *failingCentre) voterInCentre(id cluster.ShardID) string {
+func (f *failingCentre) voterInCentre(id base.ShardID) string {
 	for i := f.centre; i < len(f.nodes); i += 3 {
 		for _, r := range f.nodes[0].Host().Places.Replicas(id) {
 			if r.Role == placement.Voter && r.Server.Node == f.nodes[i].Config().NodeID {
@@ -65,7 +66,7 @@ func (f *failingCentre) voterInCentre(id cluster.ShardID) string {
 }
 
 // write makes an idempotent write to a shard through a node.
-func (f *failingCentre) write(ctx context.Context, n *cluster.Node, id cluster.ShardID, prefix string) error {
+func (f *failingCentre) write(ctx context.Context, n *cluster.Node, id base.ShardID, prefix string) error {
 	if id == 0 {
 		_, err := n.Table().ShardByID(0).Propose(ctx, record.Command{Kind: record.KindMarker})
 		return err
@@ -313,7 +314,7 @@ func TestAWriteDoesNotWaitAtAFormerLeader(t *testing.T) {
 		f.centre = 1 // the loss of its other leaderships would reveal the silence
 		pinLeader(t, f.nodes, 0, f.voterInCentre(0))
 		pinLeader(t, f.nodes, 2, f.voterInCentre(2))
-		for id := range cluster.ShardID(3) {
+		for id := range base.ShardID(3) {
 			NoError(t, f.write(t.Context(), client, id, "second"))
 		}
 		Pause(t, 15*time.Second)
@@ -343,7 +344,7 @@ func TestSilentHolderServesNoStaleRead(t *testing.T) {
 			Pause(t, 320*time.Millisecond) // the successor doubts the holder, which renews its lease through dc1
 			lease := &holder.Table().ShardByID(1).Local().Lease
 			for ; !lease.ValidAt(time.Now().Add(270 * time.Millisecond)); Pause(t, time.Millisecond) {
-				Get(t, holder, subject, cluster.Freshness{})
+				Get(t, holder, subject, base.Freshness{})
 			}
 			t.Cleanup(f.Isolate(2))
 			r := writer.Table().ShardByID(1).Local()
@@ -367,7 +368,7 @@ func TestSilentHolderServesNoStaleRead(t *testing.T) {
 func readAlone(t *testing.T, n *cluster.Node, subject record.Subject) string {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 	defer cancel()
-	v, err := n.View(ctx, subject, cluster.Freshness{})
+	v, err := n.View(ctx, subject, base.Freshness{})
 	if err != nil {
 		return ""
 	}

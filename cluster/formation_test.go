@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
-	"vertebra/cluster/control"
 	"vertebra/cluster/datadir"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/rpc"
@@ -89,7 +89,7 @@ func TestRemovalIsDiscoveredThroughGossip(t *testing.T) {
 		t.Cleanup(func() { _ = back.Close() })
 		select {
 		case err := <-back.Failed():
-			if !errors.Is(err, control.ErrRemoved) {
+			if !errors.Is(err, base.ErrRemoved) {
 				t.Errorf("it ended with %v", err)
 			}
 		case <-time.After(30 * time.Second):

@@ -45,7 +45,7 @@ func (p *peerServer) handleForwarded(
 		place, err := p.forwarded.Enter(ctx, from.Node)
 		readtrace.From(ctx).Since(readtrace.Admission, arrived)
 		if err != nil {
-			return rpc.EncodeResponse(nil, base.Retry(ErrOverloaded, time.Second))
+			return rpc.EncodeResponse(nil, base.Retry(base.ErrOverloaded, time.Second))
 		}
 		defer place.Leave()
 		admission.Yield(place.Context(ctx)) // the sender has done nearly all the work

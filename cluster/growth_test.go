@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/placement"
 	"vertebra/storage/record"
@@ -64,7 +65,7 @@ func TestAddedNodesWaitForTheFirst(t *testing.T) {
 		}
 		for _, n := range added {
 			AwaitReady(t, n)
-			if body, _ := Get(t, n, "a", cluster.Freshness{}); body != "ann|leeds" {
+			if body, _ := Get(t, n, "a", base.Freshness{}); body != "ann|leeds" {
 				t.Errorf("%s reads %q", n.Config().NodeID, body)
 			}
 		}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/versions"
@@ -80,7 +81,7 @@ func checkServes(t testing.TB, n *cluster.Node) {
 		if _, err := n.Update(t.Context(), subject, record.RequestID{}, Put(subject, n.Identity().Node, "leeds")); err != nil {
 			t.Fatalf("%s cannot write to shard %d: %v", n.Identity().Node, n.Shard(subject), err)
 		}
-		v, err := n.View(t.Context(), subject, cluster.Freshness{})
+		v, err := n.View(t.Context(), subject, base.Freshness{})
 		if err != nil {
 			t.Fatalf("%s cannot read shard %d: %v", n.Identity().Node, n.Shard(subject), err)
 		}
@@ -198,7 +199,7 @@ func TestRestartedNodeIsNotReadyWhileBehind(t *testing.T) {
 		n3 := restartOnHost(t, nodes[2], nodes[0])
 		starting, cancel := context.WithTimeout(t.Context(), 15*time.Second)
 		defer cancel()
-		if err := n3.AwaitServing(starting); !errors.Is(err, cluster.ErrCatchingUp) {
+		if err := n3.AwaitServing(starting); !errors.Is(err, base.ErrCatchingUp) {
 			t.Fatalf("the start ends with %v\n%s", err, currentStatus(t, n3).Text())
 		}
 		Pause(t, 30*time.Second)

@@ -16,7 +16,7 @@ func BenchmarkView(b *testing.B) {
 	Update(b, n, "s", record.RequestID{}, Put("s", "ann", "leeds"))
 	b.ReportAllocs()
 	for b.Loop() {
-		v, err := n.View(b.Context(), "s", cluster.Freshness{})
+		v, err := n.View(b.Context(), "s", base.Freshness{})
 		if err != nil {
 			b.Fatal(err)
 		}

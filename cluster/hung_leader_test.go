@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/storage/record"
 )
@@ -58,11 +59,11 @@ func TestWritesInFlightToHungLeader(t *testing.T) {
 		Settle(t, nodes[0])
 		for remembered, all := range writes {
 			for _, w := range all {
-				_, version := Get(t, nodes[0], w.subject, cluster.Freshness{})
+				_, version := Get(t, nodes[0], w.subject, base.Freshness{})
 				switch {
 				case w.err == nil && version != 1:
 					t.Errorf("%s was acknowledged and has version %d", w.subject, version)
-				case w.err != nil && (remembered || !errors.Is(w.err, cluster.ErrOutcomeUnknown) || version > 1):
+				case w.err != nil && (remembered || !errors.Is(w.err, base.ErrOutcomeUnknown) || version > 1):
 					t.Errorf("%s, remembered %v, asked %d times: version %d, %v", w.subject, remembered, w.asks, version, w.err)
 				}
 			}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/placement"
 	"vertebra/lab/testenv"
@@ -51,8 +52,8 @@ type tenure struct {
 }
 
 // tenures returns the tenure of each shard that has a leader.
-func tenures(nodes []*cluster.Node) map[cluster.ShardID]tenure {
-	found := map[cluster.ShardID]tenure{}
+func tenures(nodes []*cluster.Node) map[base.ShardID]tenure {
+	found := map[base.ShardID]tenure{}
 	for _, n := range nodes {
 		for _, s := range n.Table().Shards() {
 			if r := s.LocalLeader(); r != nil {
@@ -64,7 +65,7 @@ func tenures(nodes []*cluster.Node) map[cluster.ShardID]tenure {
 }
 
 // pinLeader makes a node the leader of a shard, and lets the followers compare their logs with it.
-func pinLeader(t *testing.T, nodes []*cluster.Node, id cluster.ShardID, node string) {
+func pinLeader(t *testing.T, nodes []*cluster.Node, id base.ShardID, node string) {
 	t.Helper()
 	NoError(t, nodes[0].TransferLeader(t.Context(), placement.ShardID(id), node))
 	Pause(t, time.Second)

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/placement"
 	"vertebra/lab/simnet"
@@ -28,7 +28,7 @@ func TestSimultaneousTransfersAllSucceed(t *testing.T) {
 		for i, n := range f.nodes {
 			clients.Go(func() {
 				for j := 0; running.Err() == nil; j++ {
-					if err := f.write(t.Context(), n, cluster.ShardID(1+j%2), fmt.Sprint("client", i)); err != nil {
+					if err := f.write(t.Context(), n, base.ShardID(1+j%2), fmt.Sprint("client", i)); err != nil {
 						t.Errorf("a write through n%d: %v", i+1, err)
 					}
 					Find(t, n, FieldName, "nobody", 1)
@@ -37,7 +37,7 @@ func TestSimultaneousTransfersAllSucceed(t *testing.T) {
 			})
 		}
 		for i := range testenv.Size(12, 100) {
-			id, to := cluster.ShardID(i%3), f.nodes[(1+i/3)%3]
+			id, to := base.ShardID(i%3), f.nodes[(1+i/3)%3]
 			var operators sync.WaitGroup
 			for _, at := range f.nodes[i%2:][:2] {
 				operators.Go(func() {

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/placement"
 	"vertebra/storage/record"
@@ -27,7 +28,7 @@ func TestLeadersAreThoseOfTheDataCentre(t *testing.T) {
 				if at.Ready(t.Context()) != nil { // refreshes the leader hint of a node without a replica
 					return false
 				}
-				var want []cluster.LeaderRange
+				var want []base.LeaderRange
 				for id := placement.ShardID(1); id <= 8; id++ {
 					of, _ := at.Control().Directory.Load().Placement.Shard(id)
 					leads := slices.IndexFunc(nodes, func(n *cluster.Node) bool { return n.Table().Shards()[id].LocalLeader() != nil })
@@ -36,7 +37,7 @@ func TestLeadersAreThoseOfTheDataCentre(t *testing.T) {
 					}
 					leader := nodes[leads].Identity().Node
 					if leader != "n3" && (leader == "n4") == (at.Identity().Node == "n4") {
-						want = append(want, cluster.LeaderRange{record.Slot(of.Low), record.Slot(of.High), addresses[leader]})
+						want = append(want, base.LeaderRange{record.Slot(of.Low), record.Slot(of.High), addresses[leader]})
 					}
 				}
 				return slices.Equal(at.Leaders(), want)

@@ -14,6 +14,7 @@ import (
 	"github.com/anishathalye/porcupine"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/requests"
 	"vertebra/cluster/shard"
@@ -131,7 +132,7 @@ func (h *nameHistory) startReaders(n *cluster.Node) {
 			called := h.clock.Add(1)
 			if name, err := h.read(n, req); err == nil {
 				h.add(req, called, name)
-			} else if !errors.Is(err, cluster.ErrUnavailable) || !h.wasCut.Load() {
+			} else if !errors.Is(err, base.ErrUnavailable) || !h.wasCut.Load() {
 				h.t.Errorf("%+v on %s: %v", req, n.Identity().Node, err)
 			}
 		})
@@ -142,10 +143,10 @@ func (h *nameHistory) read(n *cluster.Node, req nameRequest) (name string, err e
 	ctx := prefetch.With(h.t.Context(), patientHint)
 	var view *cluster.View
 	if req.search == "" {
-		view, err = n.View(ctx, "s", cluster.Freshness{})
+		view, err = n.View(ctx, "s", base.Freshness{})
 	} else {
 		var found requests.SearchResult
-		found, err = n.Search(ctx, nameQuery(h.t, req.search), cluster.Freshness{})
+		found, err = n.Search(ctx, nameQuery(h.t, req.search), base.Freshness{})
 		if err != nil || len(found.Matches) == 0 {
 			return "", err
 		}

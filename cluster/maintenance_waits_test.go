@@ -11,6 +11,7 @@ import (
 
 	"vertebra/cluster"
 	"vertebra/cluster/backup"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/placement"
 	"vertebra/lab/testenv"
@@ -18,7 +19,7 @@ import (
 )
 
 // fill gives a shard enough postings for a migration of many steps.
-func (f *farReader) fill(id cluster.ShardID) {
+func (f *farReader) fill(id base.ShardID) {
 	for i := range 40 {
 		subject := f.inShard(fmt.Sprint("many", i, "-"), id)
 		Update(f.t, f.nodes[0], subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {

@@ -20,6 +20,7 @@ import (
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/datadir"
 	"vertebra/cluster/jobs"
+	"vertebra/cluster/jobs/jobapi"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/recovery"
 	"vertebra/cluster/shard"
@@ -43,7 +44,7 @@ func awaitMergeCleanup(t testing.TB, nodes ...*cluster.Node) {
 }
 
 func replicaOf(n *cluster.Node, id placement.ShardID) *shard.Replica {
-	return n.Table().ShardByID(cluster.ShardID(id)).Local()
+	return n.Table().ShardByID(base.ShardID(id)).Local()
 }
 
 // holdAtFreeze starts merging shards 1 and 2, and pauses after the freeze until release is called. It does so by
@@ -94,7 +95,7 @@ func TestMergeOfALoneNode(t *testing.T) {
 			return record.Mutation{Request: record.RequestID{7}, Appends: []record.Append{{Key: record.Key{Subject: subject, Table: Pictures}}}}, nil
 		}
 	}
-	positions := map[record.Subject]cluster.Position{}
+	positions := map[record.Subject]base.Position{}
 	for i := range 16 {
 		subject := record.Subject(fmt.Sprint("a", i))
 		SetAlarm(t, n, AlarmKey(subject, "x"), "3600")
@@ -127,7 +128,7 @@ func TestMergeOfALoneNode(t *testing.T) {
 	}
 	clients.verify()
 	for subject, position := range positions {
-		Get(t, n, subject, cluster.Freshness{Level: cluster.Positioned, Position: position})
+		Get(t, n, subject, base.Freshness{Level: base.Positioned, Position: position})
 		if Update(t, n, subject, record.RequestID{7}, remembered(subject)).Replay == nil {
 			t.Error("a request from before the merges is not remembered")
 		}
@@ -141,7 +142,7 @@ func TestMergeKeepsTheOrderOfWaitingDeliveries(t *testing.T) {
 		var ids sync.Map // keyed by event body
 		n, p := StartMailNode(t, TwoShards, func(c *cluster.Config) {
 			match := c.Outbox.Match
-			c.Outbox.Match = func(v record.Reader, e cluster.Event) ([]cluster.Delivery, error) {
+			c.Outbox.Match = func(v record.Reader, e jobapi.Event) ([]jobapi.Delivery, error) {
 				if first, _ := ids.LoadOrStore(string(e.Subject)+string(e.Body), e.EventID); first != e.EventID {
 					t.Errorf("the event %v has become %v", first, e.EventID)
 				}
@@ -319,7 +320,7 @@ func TestMergeOutlivesItsLeader(t *testing.T) {
 		for _, n := range nodes {
 			ends := replicaOf(n, planned.Shard)
 			subject := ends.Shard.Claim().InternalSubject("any")
-			v, err := n.Router().ViewIn(t.Context(), ends.Shard, subject, cluster.Freshness{})
+			v, err := n.Router().ViewIn(t.Context(), ends.Shard, subject, base.Freshness{})
 			if err == nil {
 				v.Close()
 			}
@@ -329,7 +330,7 @@ func TestMergeOutlivesItsLeader(t *testing.T) {
 		}
 		into := replicaOf(nodes[0], planned.Into)
 		voters := []raft.Server{{ID: raft.ServerID(into.Server)}, {ID: "n8@1"}, {ID: "n9@1"}}
-		frozen := shard.MergeRequest{Shard: cluster.ShardID(planned.Shard), Into: into.ID, Frozen: replicaOf(nodes[0], planned.Shard).State.Bounds().FrozenAt}
+		frozen := shard.MergeRequest{Shard: base.ShardID(planned.Shard), Into: into.ID, Frozen: replicaOf(nodes[0], planned.Shard).State.Bounds().FrozenAt}
 		if err := into.CheckMergeReady(t.Context(), voters, frozen); err == nil || !strings.Contains(err.Error(), "no majority") {
 			t.Errorf("with the frozen state on one of three voters: %v", err)
 		}
@@ -378,7 +379,7 @@ func TestMergeSurvivesALossOfPower(t *testing.T) {
 		crash("frozen")
 		cluster.ReplicasLock(n).Lock() // keep the absorbed shard from being erased
 		release()
-		Until(t, "the merge is visible", n.Table().ShardByID(cluster.ShardID(planned.Shard)).IsRetired)
+		Until(t, "the merge is visible", n.Table().ShardByID(base.ShardID(planned.Shard)).IsRetired)
 		Populate(t, n, people)
 		crashes["absorbed"] = storage.CrashClone(disk, 50, 1)
 		has, err := cluster.Holdings(cluster.Replicas(n))

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/datadir"
 	"vertebra/cluster/faultpoint"
 	"vertebra/cluster/shard"
@@ -26,7 +27,7 @@ func (rs *replicaSet) eraseAbsorbed(ctx context.Context) error {
 	}
 	ids := slices.Collect(maps.Keys(list))
 	for _, id := range rs.host.Store.ShardIDs() { // a late split may have created a shard that is already absorbed
-		ids = append(ids, ShardID(id))
+		ids = append(ids, base.ShardID(id))
 	}
 	slices.Sort(ids)
 	for _, id := range slices.Compact(ids) {
@@ -41,7 +42,7 @@ func (rs *replicaSet) eraseAbsorbed(ctx context.Context) error {
 }
 
 // wasAbsorbed reports whether the routing table shows that a current or former local shard has been absorbed.
-func (rs *replicaSet) wasAbsorbed(id ShardID) bool {
+func (rs *replicaSet) wasAbsorbed(id base.ShardID) bool {
 	if state := rs.host.Store.LookupShard(storage.ShardID(id)); state != nil {
 		return rs.table.IsAbsorbed(shard.ClaimOf(id, state.Bounds()))
 	}
@@ -51,7 +52,7 @@ func (rs *replicaSet) wasAbsorbed(id ShardID) bool {
 
 // awaitsMerge reports whether a local replica has yet to absorb the shard's frozen state. The merge may depend on this
 // node, so such a state must not be erased.
-func (rs *replicaSet) awaitsMerge(id ShardID) bool {
+func (rs *replicaSet) awaitsMerge(id base.ShardID) bool {
 	state := rs.host.Store.LookupShard(storage.ShardID(id))
 	if state == nil || state.Bounds().MergeTarget == 0 {
 		return false
@@ -62,7 +63,7 @@ func (rs *replicaSet) awaitsMerge(id ShardID) bool {
 
 // eraseEnded erases the remains of an absorbed shard. It flushes the merge first. Otherwise a crash would bring the
 // frozen state back, and it would be erased with records that the surviving shard has yet to absorb. rs.mu must be held.
-func (rs *replicaSet) eraseEnded(ctx context.Context, id ShardID) error {
+func (rs *replicaSet) eraseEnded(ctx context.Context, id base.ShardID) error {
 	if err := rs.host.Store.Flush(); err != nil {
 		return err
 	}
@@ -74,7 +75,7 @@ func (rs *replicaSet) eraseEnded(ctx context.Context, id ShardID) error {
 // settleMerges cleans up after merges at startup and returns the replicas to open. It erases listed replicas that have
 // no state and whose slots another local shard owns; these were absorbed after the list was written. It also erases
 // shards known to be absorbed, except frozen ones, which eraseAbsorbed handles. rs.mu must be held.
-func (rs *replicaSet) settleMerges(list datadir.Holdings) (open []ShardID, err error) {
+func (rs *replicaSet) settleMerges(list datadir.Holdings) (open []base.ShardID, err error) {
 	if _, err := rs.host.Store.OpenAllShards(); err != nil {
 		return nil, err
 	}

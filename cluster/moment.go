@@ -29,5 +29,5 @@ func (n *Node) Moment(ctx context.Context) (m record.Moment, err error) {
 		m.Time = cut.Time.UTC()
 		return m, nil
 	}
-	return m, errors.Join(base.Retry(ErrUnavailable, time.Second), err)
+	return m, errors.Join(base.Retry(base.ErrUnavailable, time.Second), err)
 }

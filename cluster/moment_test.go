@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/jobs"
 	"vertebra/storage/record"
@@ -41,10 +42,10 @@ func TestPointInTimeIsStable(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		nodes := StartCluster(t, 4, func(c *cluster.Config) { c.Shards = 2 })
 		write := func(from, to int, town string) map[record.Subject]string {
-			wrote, asks := map[record.Subject]string{}, []cluster.BatchTxn{}
+			wrote, asks := map[record.Subject]string{}, []base.BatchTxn{}
 			for i := from; i < to; i++ {
 				subject := record.Subject(fmt.Sprint("s", i))
-				wrote[subject], asks = "ann|"+town, append(asks, cluster.BatchTxn{Subject: subject, Rule: Put(subject, "ann", town)})
+				wrote[subject], asks = "ann|"+town, append(asks, base.BatchTxn{Subject: subject, Rule: Put(subject, "ann", town)})
 			}
 			for _, a := range asks {
 				Update(t, nodes[0], a.Subject, record.RequestID{}, a.Rule)

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/control"
 	"vertebra/cluster/placement"
@@ -70,7 +71,7 @@ func TestAClusterGrowsAndANodeLeaves(t *testing.T) {
 					}
 					ThinkTime(t, testenv.Size(20*time.Millisecond, 5*time.Millisecond))
 					subject := record.Subject(fmt.Sprint("s", (7*k+i)%people))
-					v, err := n.View(context.Background(), subject, cluster.Freshness{})
+					v, err := n.View(context.Background(), subject, base.Freshness{})
 					if err != nil {
 						t.Errorf("a read during the moves: %v", err)
 						return
@@ -277,7 +278,7 @@ func TestARemovedNodeComesBack(t *testing.T) {
 			}
 		}
 		back := restart(t, nodes[3], func(c *cluster.Config) { c.Shards = 1 }, nodes)
-		if err := <-back.Failed(); !errors.Is(err, control.ErrRemoved) {
+		if err := <-back.Failed(); !errors.Is(err, base.ErrRemoved) {
 			t.Errorf("it ended with %v", err)
 		}
 	})
@@ -296,7 +297,7 @@ func TestCopiedDataDirectoryIsRejected(t *testing.T) {
 			err = <-n.Failed()
 			_ = n.Close()
 		}
-		if !strings.Contains(err.Error(), control.ErrDuplicateNode.Error()) && !strings.Contains(err.Error(), control.ErrNotAdmitted.Error()) {
+		if !strings.Contains(err.Error(), base.ErrDuplicateNode.Error()) && !strings.Contains(err.Error(), base.ErrNotAdmitted.Error()) {
 			t.Fatalf("refused with %v", err)
 		}
 		CheckNoneFailed(t, nodes)
@@ -327,7 +328,7 @@ func TestPartitionedNodeDiscoversRemoval(t *testing.T) {
 			t.Fatal(err)
 		}
 		lines["n4"].SetCut(false)
-		if err := <-nodes[3].Failed(); !errors.Is(err, control.ErrRemoved) {
+		if err := <-nodes[3].Failed(); !errors.Is(err, base.ErrRemoved) {
 			t.Errorf("it ended with %v", err)
 		}
 	})

@@ -11,7 +11,6 @@ import (
 	"vertebra/cluster/control"
 	"vertebra/cluster/datadir"
 	"vertebra/cluster/expunge"
-	"vertebra/cluster/health"
 	"vertebra/cluster/jobs"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/recovery"
@@ -58,8 +57,8 @@ type Node struct {
 // can serve requests. The context limits only the wait for bootstrapping or joining a cluster. The caller must close
 // the node.
 //
-// Start returns [ErrDamaged] if data on disk is corrupt. The next start then recovers the data from other nodes, if
-// there are any. It returns [ErrReverted] once it has given up a directory that is older than another node has seen it.
+// Start returns [base.ErrDamaged] if data on disk is corrupt. The next start then recovers the data from other nodes, if
+// there are any. It returns [base.ErrReverted] once it has given up a directory that is older than another node has seen it.
 // The next start then rejoins with an empty one.
 func Start(starting context.Context, config Config) (_ *Node, err error) {
 	config, err = config.withDefaults()
@@ -160,7 +159,7 @@ func (n *Node) Ready(ctx context.Context) error {
 			if errors.Is(err, base.ErrNoReplica) && ctx.Err() == nil {
 				continue // the replica is being replaced
 			}
-			if ctx.Err() != nil || !errors.Is(err, ErrUnavailable) {
+			if ctx.Err() != nil || !errors.Is(err, base.ErrUnavailable) {
 				return fmt.Errorf("cluster: shard %d: %w", s.ID, err)
 			}
 		}
@@ -170,7 +169,7 @@ func (n *Node) Ready(ctx context.Context) error {
 
 // AwaitServing waits until a starting node can serve clients: its shards are [Node.Ready], and the cluster version, which
 // enables new features, is known. It also waits until the node has caught up as a voter. If ctx expires before that, the
-// error wraps [ErrCatchingUp], and [Node.CheckReady] reports when the node has caught up.
+// error wraps [base.ErrCatchingUp], and [Node.CheckReady] reports when the node has caught up.
 func (n *Node) AwaitServing(ctx context.Context) error {
 	err := n.Ready(ctx)
 	if err == nil {
@@ -178,9 +177,6 @@ func (n *Node) AwaitServing(ctx context.Context) error {
 	}
 	return errors.Join(err, n.control.Monitor.AwaitCatchUp(ctx, n.control.StartupStatus))
 }
-
-// ErrCatchingUp means that a starting node does not yet store what its shards have committed.
-var ErrCatchingUp = health.ErrCatchingUp
 
 // Retire prepares a node for shutdown while it keeps serving requests, and returns when ctx is done. The node gives up
 // its leaderships and read leases, and asks the others not to make it a leader again. The caller must then close it.

@@ -149,7 +149,7 @@ func (n *Node) Settle(ctx context.Context) error {
 			continue
 		}
 		if _, err := n.host.CallAt(ctx, server, rpc.CallSettle, binary.AppendUvarint(nil, 0)); err != nil {
-			return errors.Join(base.Retry(ErrUnavailable, time.Second), err)
+			return errors.Join(base.Retry(base.ErrUnavailable, time.Second), err)
 		}
 	}
 	return nil

@@ -15,7 +15,7 @@ import (
 // The methods in this file serve the requests of services.
 
 // View opens a view of the subject's shard that satisfies f; see [requests.Router.View].
-func (n *Node) View(ctx context.Context, subject record.Subject, f Freshness) (*View, error) {
+func (n *Node) View(ctx context.Context, subject record.Subject, f base.Freshness) (*View, error) {
 	if f.UnlessLeaderless {
 		return n.router.ViewUnlessLeaderless(ctx, subject, f)
 	}
@@ -25,17 +25,17 @@ func (n *Node) View(ctx context.Context, subject record.Subject, f Freshness) (*
 // Update runs a transaction on a subject, and returns once its mutation is visible; see [requests.Router.Update].
 func (n *Node) Update(
 	ctx context.Context, subject record.Subject, request record.RequestID, rule base.TxnFunc,
-) (TxnResult, error) {
+) (base.TxnResult, error) {
 	return n.router.Update(ctx, subject, request, rule)
 }
 
 // UpdateAll runs a batch of independent transactions; see [requests.Router.UpdateAll].
-func (n *Node) UpdateAll(ctx context.Context, txns []BatchTxn) []BatchResult {
+func (n *Node) UpdateAll(ctx context.Context, txns []base.BatchTxn) []base.BatchResult {
 	return n.router.UpdateAll(ctx, txns)
 }
 
 // Search finds the subjects that match a query in all shards; see [requests.Router.Search].
-func (n *Node) Search(ctx context.Context, q *index.Query, f Freshness) (requests.SearchResult, error) {
+func (n *Node) Search(ctx context.Context, q *index.Query, f base.Freshness) (requests.SearchResult, error) {
 	return n.router.Search(ctx, q, f)
 }
 
@@ -74,13 +74,13 @@ func (n *Node) Backfilled(ctx context.Context, name string) (bool, error) {
 func (n *Node) RemoteRoundTrip() time.Duration { return n.host.RemoteRoundTrip() }
 
 // FirstShard returns the shard that held a subject when the cluster was created. No split or merge changes it.
-func (n *Node) FirstShard(subject record.Subject) ShardID { return n.table.FirstShard(subject) }
+func (n *Node) FirstShard(subject record.Subject) base.ShardID { return n.table.FirstShard(subject) }
 
 // ShardCounts returns the number of data shards when the cluster was created, and the number that this node knows now.
 func (n *Node) ShardCounts() (first, now int) { return n.table.ShardCounts() }
 
 // Shard returns the ID of the shard that holds a subject.
-func (n *Node) Shard(subject record.Subject) ShardID { return n.table.ShardOf(subject).ID }
+func (n *Node) Shard(subject record.Subject) base.ShardID { return n.table.ShardOf(subject).ID }
 
 // SameShard reports whether two subjects are in the same shard and this node serves it. A split may change that at any
 // time.
@@ -89,20 +89,12 @@ func (n *Node) SameShard(a, b record.Subject) bool {
 	return s == n.table.ShardOf(b) && s.Serving() != nil
 }
 
-// LeaderRange maps a range of slots to the address of its leader.
-type LeaderRange struct {
-	// First and Last are the inclusive bounds of the range.
-	First, Last record.Slot
-	// GRPC is the leader's address for clients.
-	GRPC string
-}
-
 // Leaders returns the slot ranges led in this node's data centre, in slot order, from local knowledge only. It omits
 // leaders that advertise no client address or a wildcard one.
 //
 // Clients send writes for other ranges to this node. Forwarding them is no slower, and it shows the leader which data
 // centre they come from, so that leadership can move there.
-func (n *Node) Leaders() (all []LeaderRange) {
+func (n *Node) Leaders() (all []base.LeaderRange) {
 	e := n.control.Directory.Load()
 	for _, s := range n.table.Shards()[1:] {
 		of, placed := e.Placement.Shard(placement.ShardID(s.ID))
@@ -112,9 +104,9 @@ func (n *Node) Leaders() (all []LeaderRange) {
 			continue
 		}
 		if at.Addresses.GRPC != "" && !placement.IsWildcardAddress(at.Addresses.GRPC) {
-			all = append(all, LeaderRange{record.Slot(of.Low), record.Slot(of.High), at.Addresses.GRPC})
+			all = append(all, base.LeaderRange{record.Slot(of.Low), record.Slot(of.High), at.Addresses.GRPC})
 		}
 	}
-	slices.SortFunc(all, func(a, b LeaderRange) int { return int(a.First) - int(b.First) })
+	slices.SortFunc(all, func(a, b base.LeaderRange) int { return int(a.First) - int(b.First) })
 	return all
 }

@@ -25,7 +25,7 @@ func TestNodeServesWhatItAcknowledged(t *testing.T) {
 		for i := range 300 {
 			subject := record.Subject(fmt.Sprint("s", i))
 			Update(t, n, subject, record.RequestID{}, Put(subject, fmt.Sprint("name", i), "leeds"))
-			if body, version := Get(t, n, subject, cluster.Freshness{}); body != fmt.Sprintf("name%d|leeds", i) || version != 1 {
+			if body, version := Get(t, n, subject, base.Freshness{}); body != fmt.Sprintf("name%d|leeds", i) || version != 1 {
 				t.Fatalf("%d: read %q version %d", i, body, version)
 			}
 			if of, _ := Find(t, n, FieldName, fmt.Sprint("name", i), 5); len(of) != 1 || of[0] != string(subject) {
@@ -87,7 +87,7 @@ func TestUpdateReplaysFirstOutcome(t *testing.T) {
 		if d.Replay == nil || d.Replay.Version != 1 || d.Replay.Status != 200 {
 			t.Fatalf("the retry got %+v", d.Replay)
 		}
-		if body, version := Get(t, n, "s", cluster.Freshness{Level: cluster.Positioned, Position: d.Position}); body != "ann|york" || version != 2 {
+		if body, version := Get(t, n, "s", base.Freshness{Level: base.Positioned, Position: d.Position}); body != "ann|york" || version != 2 {
 			t.Errorf("the retry changed the record: %q version %d", body, version)
 		}
 	})
@@ -102,7 +102,7 @@ func TestFailedUpdateChangesNothing(t *testing.T) {
 		if err != refusal {
 			t.Errorf("got %v", err)
 		}
-		if _, version := Get(t, n, "s", cluster.Freshness{}); version != 0 {
+		if _, version := Get(t, n, "s", base.Freshness{}); version != 0 {
 			t.Errorf("version %d", version)
 		}
 	})
@@ -131,7 +131,7 @@ func TestUpdateOnRemovedReplicaIsRetried(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		defer cancel()
 		_, err := n.Update(ctx, "s", record.RequestID{}, Put("s", "ann", "leeds"))
-		if again := (*cluster.RetryError)(nil); !errors.As(err, &again) {
+		if again := (*base.RetryError)(nil); !errors.As(err, &again) {
 			t.Errorf("with nobody else to ask: %v", err)
 		}
 	})
@@ -155,7 +155,7 @@ func TestUpdateLosesNoWrite(t *testing.T) {
 	}
 	writers.Wait()
 	for s := range 5 {
-		if _, version := Get(t, n, record.Subject(fmt.Sprint("s", s)), cluster.Freshness{}); version != 200 {
+		if _, version := Get(t, n, record.Subject(fmt.Sprint("s", s)), base.Freshness{}); version != 200 {
 			t.Errorf("s%d: version %d, want 200", s, version)
 		}
 	}
@@ -167,9 +167,9 @@ func TestViewRejectsForeignPosition(t *testing.T) {
 		defer CloseNode(t, n)
 		d := Update(t, n, "s", record.RequestID{}, Put("s", "ann", "leeds"))
 		place := d.Position.Of(n.Table().ShardOf("s").Local().ID)
-		for _, bad := range []cluster.LogPosition{{Shard: place.Shard, Generation: place.Generation, Index: place.Index + 1_000_000}, {Shard: place.Shard, Generation: 9, Index: place.Index}} {
-			_, err := n.View(t.Context(), "s", cluster.Freshness{Level: cluster.Positioned, Position: cluster.Position{}.With(bad)})
-			if !errors.Is(err, cluster.ErrBadPosition) {
+		for _, bad := range []base.LogPosition{{Shard: place.Shard, Generation: place.Generation, Index: place.Index + 1_000_000}, {Shard: place.Shard, Generation: 9, Index: place.Index}} {
+			_, err := n.View(t.Context(), "s", base.Freshness{Level: base.Positioned, Position: base.Position{}.With(bad)})
+			if !errors.Is(err, base.ErrBadPosition) {
 				t.Errorf("%v: %v", bad, err)
 			}
 		}
@@ -191,7 +191,7 @@ func TestWipeKeepsOnlyListedTables(t *testing.T) {
 				t.Fatal(err)
 			}
 			t.Logf("wipe %d: %v", round, time.Since(began))
-			if _, version := Get(t, n, "s", cluster.Freshness{}); version != 0 {
+			if _, version := Get(t, n, "s", base.Freshness{}); version != 0 {
 				t.Errorf("version %d after a wipe", version)
 			}
 			for _, field := range []index.Field{FieldName, FieldTown} {
@@ -200,7 +200,7 @@ func TestWipeKeepsOnlyListedTables(t *testing.T) {
 				}
 			}
 		}
-		v, err := n.View(t.Context(), token.Subject, cluster.Freshness{})
+		v, err := n.View(t.Context(), token.Subject, base.Freshness{})
 		if err != nil {
 			t.Fatal(err)
 		}

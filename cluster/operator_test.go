@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/control"
 	"vertebra/cluster/placement"
@@ -57,7 +58,7 @@ func TestAHungNodeIsRemoved(t *testing.T) {
 		})
 		refused := func(err error, want string) {
 			t.Helper()
-			if !errors.As(err, new(*control.RefusedError)) || !strings.Contains(err.Error(), want) {
+			if !errors.As(err, new(*base.RefusedError)) || !strings.Contains(err.Error(), want) {
 				t.Errorf("%v, want a refusal that says %q", err, want)
 			}
 		}
@@ -88,7 +89,7 @@ func TestLaggingNodeCannotRemoveReplicaHolder(t *testing.T) {
 		}
 		key := record.Key{Subject: record.ControlPrefix + placement.PlacementKey, Table: record.Settings}
 		nodes[0].Control().ApplyControl(&record.Mutation{Writes: []record.Write{{Key: key, Body: body}}})
-		if err := nodes[0].RemoveNode(t.Context(), "n3", false); !errors.As(err, new(*control.RefusedError)) || !strings.Contains(err.Error(), "still holds replicas") {
+		if err := nodes[0].RemoveNode(t.Context(), "n3", false); !errors.As(err, new(*base.RefusedError)) || !strings.Contains(err.Error(), "still holds replicas") {
 			t.Errorf("%v, want a refusal since it holds replicas", err)
 		}
 	})

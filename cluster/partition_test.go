@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/shard"
 	"vertebra/lab/testenv"
@@ -23,7 +24,7 @@ func readFor(ctx context.Context, t testing.TB, n *cluster.Node, subject record.
 		reading.Go(func() {
 			for ctx.Err() == nil {
 				began := time.Now()
-				v, err := n.View(context.Background(), subject, cluster.Freshness{})
+				v, err := n.View(context.Background(), subject, base.Freshness{})
 				if err == nil {
 					v.Close()
 				}
@@ -94,7 +95,7 @@ func TestReadsWhereANodeIsCutOff(t *testing.T) {
 			t.Logf("without a leader for %v at most", leaderless)
 			for i, n := range nodes {
 				for _, err := range failures[i] {
-					if !errors.Is(err, cluster.ErrUnavailable) || n != gone && inTime {
+					if !errors.Is(err, base.ErrUnavailable) || n != gone && inTime {
 						t.Fatalf("%s: %v", n.Identity().Node, err)
 					}
 				}

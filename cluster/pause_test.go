@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard/outside"
@@ -59,7 +60,7 @@ func (c *cutHolder) expectNoStaleRead(subject record.Subject) {
 	c.t.Helper()
 	query, err := ParseQuery(fmt.Appendf(nil, "10 %d old", FieldName))
 	NoError(c.t, err)
-	for _, f := range []cluster.Freshness{{}, {Level: cluster.Bounded, MaxAge: 2 * time.Second}} {
+	for _, f := range []base.Freshness{{}, {Level: base.Bounded, MaxAge: 2 * time.Second}} {
 		ctx, cancel := context.WithTimeout(c.t.Context(), time.Millisecond)
 		if view, err := c.nodes[2].View(ctx, subject, f); err == nil {
 			view.Close()
@@ -105,7 +106,7 @@ func TestNoReadIsStaleAfterAPause(t *testing.T) {
 			resume()
 			c.expectNoStaleRead(c.subjects[0])
 			if meanwhile == nil { // the node's own look-ups do not depend on a leader
-				Get(t, c.nodes[2], c.subjects[1], cluster.Recent(2*time.Second))
+				Get(t, c.nodes[2], c.subjects[1], base.Recent(2*time.Second))
 			}
 		})
 	}
@@ -116,9 +117,9 @@ func TestARequestReadsTheHostClockOnce(t *testing.T) {
 		var host hypervisor
 		c := startCutHolder(t, 3, onThird(host.machine()))
 		c.renew(2)
-		bounded := cluster.Freshness{Level: cluster.Bounded, MaxAge: time.Minute}
+		bounded := base.Freshness{Level: base.Bounded, MaxAge: time.Minute}
 		for name, read := range map[string]func(){
-			"a read":                 func() { Get(t, c.nodes[2], c.subjects[0], cluster.Freshness{}) },
+			"a read":                 func() { Get(t, c.nodes[2], c.subjects[0], base.Freshness{}) },
 			"a bounded read":         func() { Get(t, c.nodes[2], c.subjects[0], bounded) },
 			"a search of all shards": func() { Find(t, c.nodes[2], FieldName, "old", 10) },
 		} {
@@ -156,7 +157,7 @@ func (c *cutHolder) expectLocal(local string) {
 		if leased := c.replica(i).Lease.IsValid(); leased != want || named == want {
 			c.t.Errorf("%s has a lease: %v\n%s", id, leased, status.Text())
 		}
-		view, err := n.View(c.t.Context(), c.subjects[0], cluster.Freshness{Level: cluster.Bounded, MaxAge: time.Minute})
+		view, err := n.View(c.t.Context(), c.subjects[0], base.Freshness{Level: base.Bounded, MaxAge: time.Minute})
 		NoError(c.t, err)
 		if confirmed := view.Age() == 0; confirmed == want {
 			c.t.Errorf("a bounded read at %s has the age %v", id, view.Age())
@@ -203,7 +204,7 @@ func TestANodeDistrustsItsLookUpsAfterAPause(t *testing.T) {
 		var host hypervisor
 		c := startCutHolder(t, 3, onThird(host.machine()))
 		n := c.nodes[2]
-		expect := func(when string, mark cluster.PauseMark, want bool) {
+		expect := func(when string, mark base.PauseMark, want bool) {
 			t.Helper()
 			if got := n.PausedSince(t.Context(), mark); got != want {
 				t.Errorf("%s: paused = %v", when, got)
@@ -218,7 +219,7 @@ func TestANodeDistrustsItsLookUpsAfterAPause(t *testing.T) {
 		expect("as the machine resumes", n.MarkPauses(), true)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 		defer cancel()
-		if view, err := n.View(ctx, record.ControlPrefix, cluster.Recent(time.Second)); err == nil {
+		if view, err := n.View(ctx, record.ControlPrefix, base.Recent(time.Second)); err == nil {
 			view.Close()
 			t.Error("a look-up is served from before the pause")
 		}
@@ -256,14 +257,14 @@ func TestAViewCanDoWithoutALeader(t *testing.T) {
 		c := startCutHolder(t, 3, nil)
 		view := func() (age, took time.Duration) {
 			began := time.Now()
-			v, err := c.nodes[2].View(t.Context(), record.ControlPrefix, cluster.Freshness{UnlessLeaderless: true})
+			v, err := c.nodes[2].View(t.Context(), record.ControlPrefix, base.Freshness{UnlessLeaderless: true})
 			NoError(t, err)
 			defer v.Close()
 			return v.Age(), time.Since(began)
 		}
 		heal := c.Isolate(2)
 		Pause(t, time.Second)
-		if age, _ := view(); age != cluster.AgeUnknown {
+		if age, _ := view(); age != base.AgeUnknown {
 			t.Errorf("without a leader, the view has the age %v", age)
 		}
 		Pause(t, 3*time.Second)

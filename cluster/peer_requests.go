@@ -121,9 +121,9 @@ func (p *peerServer) dispatch(ctx context.Context, from transport.Peer, kind byt
 	if size <= 0 || id > base.MaxShardID {
 		return nil, fmt.Errorf("%w: call %d", rpc.ErrPeerCodec, kind)
 	}
-	s, body := p.table.ShardByID(ShardID(id)), body[size:]
+	s, body := p.table.ShardByID(base.ShardID(id)), body[size:]
 	if s == nil { // created by a split that this node has not seen, so there is no local replica
-		s = &shard.Shard{ID: ShardID(id), Host: p.host}
+		s = &shard.Shard{ID: base.ShardID(id), Host: p.host}
 	}
 	if s.IsRetired() {
 		return rpc.EncodeResponse(nil, base.ErrMoved)

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/lab/testenv"
 	"vertebra/storage"
@@ -109,7 +110,7 @@ func lostAfter(t *testing.T, dir string, fs *storage.CrashableFS, acked map[reco
 		byTown[s] = true
 	}
 	for subject, version := range acked {
-		body, have := Get(t, n, subject, cluster.Freshness{})
+		body, have := Get(t, n, subject, base.Freshness{})
 		want := fmt.Sprintf("name%d|leeds", have-1)
 		switch byName, _ := Find(t, n, FieldName, fmt.Sprint("name", have-1), 100); {
 		case have < version:

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/shard/lease"
 	"vertebra/lab/testenv"
@@ -32,7 +33,7 @@ func takeLease(t *testing.T, n *cluster.Node, subject record.Subject) {
 	t.Helper()
 	r := n.Table().Shards()[1].Local()
 	Until(t, "the node has a read lease", func() bool {
-		Get(t, n, subject, cluster.Freshness{})
+		Get(t, n, subject, base.Freshness{})
 		return r.Lease.ValidAt(time.Now().Add(lease.HolderDuration * 3 / 4))
 	})
 }
@@ -81,7 +82,7 @@ func TestWritesWaitForLeaseExpiry(t *testing.T) {
 				}
 				Pause(t, time.Millisecond) // a read by a lease takes no simulated time
 				ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
-				v, err := holder.View(ctx, "ann", cluster.Freshness{})
+				v, err := holder.View(ctx, "ann", base.Freshness{})
 				cancel()
 				if err != nil {
 					continue
@@ -117,7 +118,7 @@ func TestALeasedReadSeesWhatWasAcknowledged(t *testing.T) {
 						t.Fatalf("%d: node %d finds %v", i, k+1, of)
 					}
 				}
-				if body, _ := Get(t, n, subject, cluster.Freshness{}); body != name+"|leeds" {
+				if body, _ := Get(t, n, subject, base.Freshness{}); body != name+"|leeds" {
 					t.Fatalf("%d: node %d reads %q", i, k+1, body)
 				}
 			}
@@ -144,7 +145,7 @@ func TestLeasesNeedEveryNode(t *testing.T) {
 		Update(t, nodes[0], "ann", record.RequestID{}, Put("ann", "ann", "leeds"))
 		for range 50 {
 			for _, n := range nodes {
-				Get(t, n, "ann", cluster.Freshness{})
+				Get(t, n, "ann", base.Freshness{})
 			}
 		}
 		for _, n := range nodes {
@@ -164,7 +165,7 @@ func TestARestartedNodeKnowsItsLog(t *testing.T) {
 		Update(t, nodes[0], "ann", record.RequestID{}, Put("ann", "ann", "leeds"))
 		Settle(t, nodes[0])
 		written := Update(t, nodes[0], "ann", record.RequestID{}, Put("ann", "ann", "york")).Position.Of(1).Index
-		Get(t, nodes[2], "ann", cluster.Freshness{}) // ensure that the write is in its log
+		Get(t, nodes[2], "ann", base.Freshness{}) // ensure that the write is in its log
 		CloseNode(t, nodes[2])
 		again := restart(t, nodes[2], leases, nodes[:2])
 		if known := again.Table().Shards()[1].Local().Lease.IndexFor(record.Subject("ann").Slot()); known < written {
@@ -191,7 +192,7 @@ func TestLeasesFollowTheNodesReads(t *testing.T) {
 			}
 			return count
 		}
-		Get(t, reader, "s0", cluster.Freshness{})
+		Get(t, reader, "s0", base.Freshness{})
 		for range 50 {
 			Pause(t, time.Second)
 			Update(t, nodes[0], "s0", record.RequestID{}, Put("s0", "ann", "york"))

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/index"
 	"vertebra/storage/record"
@@ -67,14 +68,14 @@ func (x *lotIndex) give(subject record.Subject, doses int, lot string) {
 func (x *lotIndex) sync() { NoError(x.t, x.Host().Workers.Indexer.Sync(x.t.Context())) }
 
 // startRebuild discards the index of a shard.
-func (x *lotIndex) startRebuild(id cluster.ShardID) {
+func (x *lotIndex) startRebuild(id base.ShardID) {
 	r := x.Table().ShardByID(id).Local()
 	NoError(x.t, x.Host().Workers.Indexer.Discard(&r.Indexing))
 	x.Host().Workers.Indexer.Resume(&r.Indexing)
 }
 
 // stallRebuild starts a rebuild of a shard, and returns once it has read a record. The rebuild waits until resume is called.
-func (x *lotIndex) stallRebuild(id cluster.ShardID) (resume func()) {
+func (x *lotIndex) stallRebuild(id base.ShardID) (resume func()) {
 	x.sync()
 	reached, resumed := make(chan struct{}), make(chan struct{})
 	stall := func(record.Record) {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/shard/candidates"
 	"vertebra/index"
@@ -34,7 +35,7 @@ func TestSearchDuringIndexRebuild(t *testing.T) {
 			t.Errorf("before a search has failed: %v\n%s", err, s.Text())
 		}
 		q, _ := ParseQuery([]byte("200 2 leeds"))
-		if found, err := n.Search(t.Context(), q, cluster.Freshness{}); !errors.Is(err, cluster.ErrUnavailable) {
+		if found, err := n.Search(t.Context(), q, base.Freshness{}); !errors.Is(err, base.ErrUnavailable) {
 			t.Errorf("without the index: %d found, %v", len(found.Matches), err)
 		}
 		if s, err := n.Status(t.Context()); err != nil || s.Healthy {
@@ -88,10 +89,10 @@ func TestPostingsStandInForTheIndex(t *testing.T) {
 		narrowToo(&config)
 		n := StartNode(t, config)
 		t.Cleanup(func() { CloseNode(t, n) })
-		asks := make([]cluster.BatchTxn, candidates.WideFrom+100)
+		asks := make([]base.BatchTxn, candidates.WideFrom+100)
 		for i := range asks {
 			subject := record.Subject(fmt.Sprint("s", i))
-			asks[i] = cluster.BatchTxn{Subject: subject, Rule: Put(subject, "smith", fmt.Sprint("town", i))}
+			asks[i] = base.BatchTxn{Subject: subject, Rule: Put(subject, "smith", fmt.Sprint("town", i))}
 		}
 		n.UpdateAll(t.Context(), asks)
 		r := n.Table().Shards()[1].Local()
@@ -99,7 +100,7 @@ func TestPostingsStandInForTheIndex(t *testing.T) {
 		if err := n.Host().Workers.Indexer.Discard(&r.Indexing); err != nil {
 			t.Fatal(err)
 		}
-		if found, err := n.Search(t.Context(), inTown("smith", "town7"), cluster.Freshness{}); err != nil || len(found.Matches) != 1 {
+		if found, err := n.Search(t.Context(), inTown("smith", "town7"), base.Freshness{}); err != nil || len(found.Matches) != 1 {
 			t.Errorf("%d found, %v", len(found.Matches), err)
 		}
 	})
@@ -136,7 +137,7 @@ func TestRecalledRecordsAreFound(t *testing.T) {
 				Profile: profile, Limit: 100, Certain: true, Any: [][]index.Criterion{{{Fields: []index.Field{lot}, Op: index.Equal, Values: []string{"bad"}}}},
 				Check:        func(index.Document) (index.Match, bool) { return index.Match{}, true },
 				SubjectCheck: &index.SubjectCheck{Table: uint8(record.Demographics), Match: func(subject string, _ []byte) index.Match { return index.Match{Subject: subject, Score: 1} }},
-			}, cluster.Freshness{})
+			}, base.Freshness{})
 			want := 0
 			for _, of := range given {
 				if of == "bad" {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/jobs"
 	"vertebra/cluster/requests"
@@ -39,7 +40,7 @@ func countInLeeds(t testing.TB, n *cluster.Node, profile *index.Profile) int {
 		t.Fatal(err)
 	}
 	q.Profile = profile
-	found, err := n.Search(t.Context(), q, cluster.Freshness{})
+	found, err := n.Search(t.Context(), q, base.Freshness{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -191,7 +192,7 @@ func TestReindexingGoesOnBesideARecordThatIsTooLarge(t *testing.T) {
 
 func recordOf(t testing.TB, n *cluster.Node, subject record.Subject) record.Record {
 	t.Helper()
-	v, err := n.View(t.Context(), subject, cluster.Freshness{})
+	v, err := n.View(t.Context(), subject, base.Freshness{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -206,7 +207,7 @@ func recordOf(t testing.TB, n *cluster.Node, subject record.Subject) record.Reco
 // versionsFall checks that no version comes twice in a record's history.
 func versionsFall(t testing.TB, n *cluster.Node, subject record.Subject) {
 	t.Helper()
-	v, err := n.View(t.Context(), subject, cluster.Freshness{})
+	v, err := n.View(t.Context(), subject, base.Freshness{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/shard"
 	"vertebra/lab/simnet"
@@ -57,7 +58,7 @@ func (c *releasing) delay(from, to *cluster.Node) {
 }
 
 // move writes the next version of a subject through a node, and returns its position.
-func (c *releasing) move(through *cluster.Node, subject record.Subject) cluster.Position {
+func (c *releasing) move(through *cluster.Node, subject record.Subject) base.Position {
 	result, err := through.Update(c.t.Context(), subject, record.RequestID{}, Put(subject, "ann", "york"))
 	if err != nil {
 		c.t.Error(err)
@@ -76,7 +77,7 @@ func (c *releasing) startMove(through *cluster.Node, subject record.Subject) {
 }
 
 // overtakeLeader writes version 2 from dc3, whose acknowledgement is late. It returns while only dc3 shows the write.
-func (c *releasing) overtakeLeader() cluster.Position {
+func (c *releasing) overtakeLeader() base.Position {
 	time.AfterFunc(10*time.Millisecond, func() { c.delay(c.far, c.leader) })
 	at := c.move(c.far, c.ann)
 	index := at.Of(1).Index
@@ -87,7 +88,7 @@ func (c *releasing) overtakeLeader() cluster.Position {
 }
 
 // expectMoved checks that a read through a node returns version 2 at its first attempt.
-func (c *releasing) expectMoved(through *cluster.Node, f cluster.Freshness) {
+func (c *releasing) expectMoved(through *cluster.Node, f base.Freshness) {
 	c.t.Helper()
 	v, err := through.View(c.t.Context(), c.ann, f)
 	NoError(c.t, err)
@@ -109,8 +110,8 @@ func TestALeasedReadAtTheLeaderWaitsForARelease(t *testing.T) {
 		})
 		c.startMove(c.leader, bob)
 		Pause(t, 10*time.Millisecond)
-		c.waits("a read beside a write that is not released", false, func() { Get(t, c.leader, bob, cluster.Freshness{}) })
-		c.expectMoved(c.leader, cluster.Freshness{})
+		c.waits("a read beside a write that is not released", false, func() { Get(t, c.leader, bob, base.Freshness{}) })
+		c.expectMoved(c.leader, base.Freshness{})
 	})
 }
 
@@ -135,7 +136,7 @@ func TestAFollowersBarrierWaitsForARelease(t *testing.T) {
 		c := startReleasing(t, 3)
 		c.decline(c.near)
 		at := c.overtakeLeader()
-		c.expectMoved(c.near, cluster.Freshness{Position: at})
+		c.expectMoved(c.near, base.Freshness{Position: at})
 	})
 }
 
@@ -148,8 +149,8 @@ func TestAFollowerShowsNoEntryThatIsOnlyReleased(t *testing.T) {
 		c.startMove(c.far, c.ann)
 		Pause(t, released)
 		c.startMove(c.leader, c.inShard("bob", 1)) // its append lets dc2 apply the released entry
-		c.expectMoved(c.near, cluster.Freshness{})
-		c.expectMoved(c.far, cluster.Freshness{})
+		c.expectMoved(c.near, base.Freshness{})
+		c.expectMoved(c.far, base.Freshness{})
 	})
 }
 
@@ -179,7 +180,7 @@ func TestACutIncludesARelease(t *testing.T) {
 			t.Errorf("the cut at %d omits the acknowledged entry %d", cut, index)
 		}
 		began := time.Now()
-		c.expectMoved(c.leader, cluster.Freshness{})
+		c.expectMoved(c.leader, base.Freshness{})
 		if took := time.Since(began); took > lateBy+10*time.Millisecond {
 			t.Errorf("a read of what the cut includes waits %v for the hold", took)
 		}
@@ -205,7 +206,7 @@ func TestAReleaseWaitsForTheOtherHolders(t *testing.T) {
 		c := startReleasing(t, 3)
 		c.delay(c.leader, c.far)
 		c.move(c.near, c.ann)
-		c.expectMoved(c.far, cluster.Freshness{})
+		c.expectMoved(c.far, base.Freshness{})
 	})
 }
 
@@ -223,17 +224,17 @@ func TestAWriterWaitsForItsMember(t *testing.T) {
 		Pause(t, time.Second)
 		c.delay(c.leader, c.far)
 		c.move(writer, c.ann)
-		c.expectMoved(c.far, cluster.Freshness{})
+		c.expectMoved(c.far, base.Freshness{})
 	})
 }
 
 func TestAViewOfSomeKeysWaitsOnlyForThem(t *testing.T) {
-	eachLayout(t, func(f *farReader, id cluster.ShardID) {
+	eachLayout(t, func(f *farReader, id base.ShardID) {
 		ann := f.inShard("ann", id)
 		letter := record.Key{Subject: ann, Table: record.Messages, Rest: "1"}
 		open := func(key record.Key) *cluster.View {
 			hint := &prefetch.Hint{Keys: []record.Key{key}, OnlyKeys: true}
-			v, err := f.reader.View(prefetch.With(f.t.Context(), hint), ann, cluster.Freshness{})
+			v, err := f.reader.View(prefetch.With(f.t.Context(), hint), ann, base.Freshness{})
 			NoError(f.t, err)
 			return v
 		}
@@ -243,7 +244,7 @@ func TestAViewOfSomeKeysWaitsOnlyForThem(t *testing.T) {
 			defer v.Close()
 			_, _, err := v.Get(letter)
 			NoError(f.t, err)
-			if _, _, err := v.Get(PatientKey(ann)); !errors.Is(err, cluster.ErrUnavailable) {
+			if _, _, err := v.Get(PatientKey(ann)); !errors.Is(err, base.ErrUnavailable) {
 				f.t.Errorf("reading the record that is being written: got %v, want a rejection", err)
 			}
 		})

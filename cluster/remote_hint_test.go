@@ -60,7 +60,7 @@ func TestHintsDoNotChangeReads(t *testing.T) {
 			"selection":   {Keys: []record.Key{{Table: 3, Rest: "1"}}, Selection: &record.Selection{Table: 3}},
 			"large keys":  {Keys: []record.Key{{Table: 20, Rest: "0"}, {Table: 20, Rest: "1"}}},
 		} {
-			view, err := n.View(prefetch.With(t.Context(), hint), "s", cluster.Freshness{})
+			view, err := n.View(prefetch.With(t.Context(), hint), "s", base.Freshness{})
 			NoError(t, err)
 			defer view.Close()
 			views[name] = view
@@ -97,7 +97,7 @@ func TestRemoteSelection(t *testing.T) {
 		small, large, unfinished := selection("labels", 0), selection("labels", 1), selection("other", 0)
 		last := []record.Key{{Table: record.Pointers, Rest: "4"}}
 		for i, hint := range []*prefetch.Hint{nil, {Keys: last, Selection: small}, {Selection: large}} {
-			view, err := n.View(prefetch.With(t.Context(), hint), "s", cluster.Freshness{})
+			view, err := n.View(prefetch.With(t.Context(), hint), "s", base.Freshness{})
 			NoError(t, err)
 			for s, want := range map[*record.Selection]string{small: "024", large: "135", unfinished: "012345"} {
 				got := ""
@@ -138,7 +138,7 @@ func BenchmarkRemoteView(b *testing.B) {
 			b.Run(fmt.Sprintf("prescriptions=%d/hint=%s", prescriptions, c.name), func(b *testing.B) {
 				b.ReportAllocs()
 				for i := 0; b.Loop(); i++ {
-					view, err := n.View(prefetch.With(b.Context(), c.hint), subjects[i%len(subjects)], cluster.Freshness{})
+					view, err := n.View(prefetch.With(b.Context(), c.hint), subjects[i%len(subjects)], base.Freshness{})
 					if err != nil {
 						b.Fatal(err)
 					}

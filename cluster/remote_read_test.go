@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/requests"
 	"vertebra/cluster/shard"
@@ -46,7 +47,7 @@ func TestRecordsAreReadElsewhere(t *testing.T) {
 		elsewhere := 0
 		for _, n := range nodes {
 			for subject, tables := range sizes {
-				v, err := n.View(t.Context(), subject, cluster.Freshness{})
+				v, err := n.View(t.Context(), subject, base.Freshness{})
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -116,7 +117,7 @@ func TestAViewWaitsForThisNodeToo(t *testing.T) {
 		replica := s.Detach()
 		back := func() { s.Attach(replica) }
 		clock.polled.Store(&back)
-		view, err := n.View(t.Context(), "s1", cluster.Freshness{})
+		view, err := n.View(t.Context(), "s1", base.Freshness{})
 		if err != nil {
 			t.Fatal(err)
 		}

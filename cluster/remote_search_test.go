@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/lab/testenv"
 	"vertebra/storage/record"
@@ -32,7 +33,7 @@ func TestAHitIsReadAsItWasFoundElsewhere(t *testing.T) {
 					}
 					_, err := nodes[k%5].Update(t.Context(), subject, record.RequestID{}, Put(subject, names[i%2], "leeds"))
 					// Without a request ID, a leader change leaves the outcome unknown.
-					if err != nil && !errors.Is(err, cluster.ErrOutcomeUnknown) && !errors.Is(err, cluster.ErrUnavailable) {
+					if err != nil && !errors.Is(err, base.ErrOutcomeUnknown) && !errors.Is(err, base.ErrUnavailable) {
 						t.Error(err)
 						return
 					}
@@ -47,8 +48,8 @@ func TestAHitIsReadAsItWasFoundElsewhere(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			found, err := n.Search(t.Context(), q, cluster.Freshness{})
-			if errors.Is(err, cluster.ErrUnavailable) {
+			found, err := n.Search(t.Context(), q, base.Freshness{})
+			if errors.Is(err, base.ErrUnavailable) {
 				continue // a busy machine changes leaders
 			}
 			if err != nil {
@@ -56,7 +57,7 @@ func TestAHitIsReadAsItWasFoundElsewhere(t *testing.T) {
 			}
 			for _, m := range found.Matches {
 				v, err := n.ViewAtSearch(t.Context(), found, record.Subject(m.Subject))
-				if errors.Is(err, cluster.ErrUnavailable) {
+				if errors.Is(err, base.ErrUnavailable) {
 					continue
 				}
 				if err != nil {

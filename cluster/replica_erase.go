@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/datadir"
 	"vertebra/consensus/pacing"
 	"vertebra/storage"
@@ -23,13 +24,13 @@ func afterErase(was datadir.Holding) datadir.Holding {
 
 // mayEraseLater reports whether a node may start before it has finished erasing a replica. It needs the control group,
 // and a merge must not absorb a state that is about to disappear. Without a state there is nothing slow to do.
-func (rs *replicaSet) mayEraseLater(id ShardID) bool {
+func (rs *replicaSet) mayEraseLater(id base.ShardID) bool {
 	state := rs.host.Store.LookupShard(storage.ShardID(id))
 	return id > 0 && !rs.config.standalone && state != nil && state.Bounds().MergeTarget == 0
 }
 
 // resumeErase finishes an erasure that a restart interrupted, retrying until it succeeds or ctx is done.
-func (rs *replicaSet) resumeErase(ctx context.Context, id ShardID) {
+func (rs *replicaSet) resumeErase(ctx context.Context, id base.ShardID) {
 	for {
 		err := rs.finishErase(ctx, id)
 		if err == nil || ctx.Err() != nil {
@@ -43,7 +44,7 @@ func (rs *replicaSet) resumeErase(ctx context.Context, id ShardID) {
 }
 
 // finishErase erases a replica if it is still marked as being erased.
-func (rs *replicaSet) finishErase(ctx context.Context, id ShardID) error {
+func (rs *replicaSet) finishErase(ctx context.Context, id base.ShardID) error {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	list, err := rs.holdings()

@@ -46,7 +46,7 @@ type replicaSetConfig struct {
 	// open opens a shard's state, together with its jobs.
 	open func(*shard.Shard) (*shard.Replica, error)
 	// firstServers returns a shard's raft configuration at bootstrap.
-	firstServers func(ShardID) []raft.Server
+	firstServers func(base.ShardID) []raft.Server
 	// fail reports a fatal error.
 	fail func(error)
 }
@@ -80,7 +80,7 @@ func (rs *replicaSet) replica(group uint32) *shard.Replica {
 	if !rs.isOpen() {
 		return nil
 	}
-	if s := rs.table.ShardByID(ShardID(min(group, base.MaxShardID+1))); s != nil {
+	if s := rs.table.ShardByID(base.ShardID(min(group, base.MaxShardID+1))); s != nil {
 		return s.Local()
 	}
 	return nil
@@ -106,7 +106,7 @@ func (rs *replicaSet) holdings() (datadir.Holdings, error) {
 	return list, json.Unmarshal(raw, &list)
 }
 
-func (rs *replicaSet) saveHolding(id ShardID, what datadir.Holding) error {
+func (rs *replicaSet) saveHolding(id base.ShardID, what datadir.Holding) error {
 	list, err := rs.holdings()
 	if err != nil {
 		return err
@@ -171,7 +171,7 @@ func (rs *replicaSet) openReplicas(initial placement.Placement) error {
 			}
 		}
 		if rs.table.ShardByID(id) == nil {
-			return fmt.Errorf("%w: the data directory holds shard %d but not its slot range", datadir.ErrDamaged, id)
+			return fmt.Errorf("%w: the data directory holds shard %d but not its slot range", base.ErrDamaged, id)
 		}
 		if was := list[id]; was.How == datadir.Erasing {
 			if rs.mayEraseLater(id) {
@@ -200,7 +200,7 @@ func (rs *replicaSet) openReplicas(initial placement.Placement) error {
 		if unfinished, err := r.RestorePending(); err != nil {
 			return fmt.Errorf("cluster: shard %d: %w", r.ID, err)
 		} else if unfinished && rs.config.standalone {
-			return fmt.Errorf("%w: the state of shard %d is missing, and its log no longer has all of it: no other node has the data: restore the folder from a backup", datadir.ErrDamaged, r.ID)
+			return fmt.Errorf("%w: the state of shard %d is missing, and its log no longer has all of it: no other node has the data: restore the folder from a backup", base.ErrDamaged, r.ID)
 		} else if unfinished {
 			r.Go(func() { rs.rejoin(r) })
 			continue
@@ -229,7 +229,7 @@ func (rs *replicaSet) saveInitialHoldings(initial placement.Placement) (datadir.
 		return nil, err
 	}
 	for _, r := range initial.ReplicasOn(self) {
-		list[ShardID(r.Shard)] = datadir.Holding{How: datadir.Bootstrapped}
+		list[base.ShardID(r.Shard)] = datadir.Holding{How: datadir.Bootstrapped}
 	}
 	return list, rs.saveHoldings(list)
 }
@@ -289,7 +289,7 @@ func (rs *replicaSet) openEmpty(ctx context.Context, q control.OpenRequest) erro
 	case open != nil && was.Move == q.Move:
 		return nil
 	case was.Move > q.Move:
-		return &control.RefusedError{Reason: fmt.Sprintf("move %d is over", q.Move)}
+		return &base.RefusedError{Reason: fmt.Sprintf("move %d is over", q.Move)}
 	case open != nil && open.Empty():
 		return rs.saveHolding(id, datadir.Holding{How: datadir.Added, Move: q.Move})
 	}
@@ -301,7 +301,7 @@ func (rs *replicaSet) openEmpty(ctx context.Context, q control.OpenRequest) erro
 func (rs *replicaSet) resetReplica(ctx context.Context, s *shard.Shard, as datadir.Holding) (*shard.Replica, error) {
 	// A local replica that has not applied a split yet still owns the slots, and may create this shard from them.
 	if claim := s.Claim(); s.IsRetired() || rs.awaitsMerge(s.ID) || rs.host.Store.CheckSlotsFree(storage.ShardID(s.ID), claim.Low, claim.High) != nil {
-		return nil, base.Retry(ErrUnavailable, time.Second)
+		return nil, base.Retry(base.ErrUnavailable, time.Second)
 	}
 	if err := rs.erase(ctx, s.ID, as); err != nil {
 		return nil, err
@@ -325,20 +325,20 @@ func (rs *replicaSet) awaitPlacement(ctx context.Context, version uint64) error 
 	}
 	control := rs.table.ShardByID(0).Local()
 	if control == nil || control.Group() == nil {
-		return base.Retry(ErrUnavailable, time.Second)
+		return base.Retry(base.ErrUnavailable, time.Second)
 	}
 	if err := control.ReadBarrier(ctx); err != nil {
 		return err
 	}
 	if e := rs.config.directory.Load(); !e.Stored || e.Placement.Version < version {
-		return base.Retry(ErrUnavailable, time.Second)
+		return base.Retry(base.ErrUnavailable, time.Second)
 	}
 	return nil
 }
 
 // erase removes a replica's state, log and search documents, and then records next in its place. It first marks the
 // replica as being erased, so that startup finishes the job after a crash. rs.mu must be held.
-func (rs *replicaSet) erase(ctx context.Context, id ShardID, next datadir.Holding) error {
+func (rs *replicaSet) erase(ctx context.Context, id base.ShardID, next datadir.Holding) error {
 	if err := rs.saveHolding(id, datadir.Holding{How: datadir.Erasing, Move: next.Move, Leader: next.Leader}); err != nil {
 		return err
 	}
@@ -410,7 +410,7 @@ func (rs *replicaSet) tidy(ctx context.Context) error {
 }
 
 // eraseSurplus erases a replica if it is still surplus under rs.mu, which prevents a concurrent open.
-func (rs *replicaSet) eraseSurplus(ctx context.Context, id ShardID) error {
+func (rs *replicaSet) eraseSurplus(ctx context.Context, id base.ShardID) error {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	if !slices.Contains(rs.surplus(), id) {
@@ -421,7 +421,7 @@ func (rs *replicaSet) eraseSurplus(ctx context.Context, id ShardID) error {
 }
 
 // surplus returns the local replicas that the placement does not assign to this node.
-func (rs *replicaSet) surplus() (ids []ShardID) {
+func (rs *replicaSet) surplus() (ids []base.ShardID) {
 	e := rs.config.directory.Load()
 	self, err := placement.ParseServer(rs.host.Server)
 	if err != nil || !e.Stored {

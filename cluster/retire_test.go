@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/shard"
 	"vertebra/storage/record"
@@ -41,7 +42,7 @@ func TestRetiredNodeServesWithoutLeading(t *testing.T) {
 		})
 
 		Update(t, n, "s1", record.RequestID{}, Put("s1", "ann", "leeds"))
-		if body, _ := Get(t, n, "s1", cluster.Freshness{}); body != "ann|leeds" {
+		if body, _ := Get(t, n, "s1", base.Freshness{}); body != "ann|leeds" {
 			t.Errorf("read %q through the retired node", body)
 		}
 	})

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/datadir"
 	"vertebra/cluster/placement"
@@ -120,12 +121,12 @@ func TestARevertedVoterFormsNoMajority(t *testing.T) {
 			}
 			n2 = comeBack(t, n2, n1)
 			if revertedFirst {
-				awaitError(t, n3.Failed(), cluster.ErrReverted)
+				awaitError(t, n3.Failed(), base.ErrReverted)
 				CloseNode(t, n3)
 			}
 			ended := startInVain(t, n3, ListenAt(t, n3.Config().Network.PeerAddress))
 			Pause(t, 30*time.Second)
-			if _, err := n2.View(t.Context(), "p0", cluster.Freshness{}); !errors.Is(err, cluster.ErrUnavailable) {
+			if _, err := n2.View(t.Context(), "p0", base.Freshness{}); !errors.Is(err, base.ErrUnavailable) {
 				t.Fatalf("a read without a true majority: %v", err)
 			}
 			if len(ended) > 0 || !reportsDispute(n2, "rejects a process of n3") {
@@ -133,7 +134,7 @@ func TestARevertedVoterFormsNoMajority(t *testing.T) {
 			}
 
 			n1 = comeBack(t, n1, n2)
-			awaitError(t, ended, cluster.ErrReverted)
+			awaitError(t, ended, base.ErrReverted)
 			n3 = comeBack(t, n3, n1)
 			if _, err := os.Stat(filepath.Join(n3.Config().Dir, "damaged", "log")); err != nil || n3.Identity() == former {
 				t.Fatalf("n3 is %v, and was %v; its former log: %v", n3.Identity(), former, err)
@@ -181,7 +182,7 @@ func TestARevertedNodeWaitsForADistantWitness(t *testing.T) {
 		n3, err := cluster.Start(t.Context(), config)
 		NoError(t, err)
 		defer n3.Close()
-		awaitError(t, n3.Failed(), cluster.ErrReverted)
+		awaitError(t, n3.Failed(), base.ErrReverted)
 	})
 }
 
@@ -193,15 +194,15 @@ func TestACloneBarsItself(t *testing.T) {
 		nodes[2] = comeBack(t, nodes[2], nodes[0])
 		Pause(t, witnessed)
 		isClone := func(c *cluster.Config) { c.Dir = saved }
-		err := awaitError(t, startInVain(t, nodes[2], isClone), cluster.ErrDuplicateNode)
-		if !errors.Is(err, cluster.ErrRemoved) || strings.Contains(err.Error(), "recover") {
+		err := awaitError(t, startInVain(t, nodes[2], isClone), base.ErrDuplicateNode)
+		if !errors.Is(err, base.ErrRemoved) || strings.Contains(err.Error(), "recover") {
 			t.Errorf("a supervisor would restart it, or its operator be misled: %v", err)
 		}
 		Populate(t, nodes[2], 10)
 
 		// It does not take over while its original is down.
 		CloseNode(t, nodes[2])
-		awaitError(t, startInVain(t, nodes[2], isClone), cluster.ErrDuplicateNode)
+		awaitError(t, startInVain(t, nodes[2], isClone), base.ErrDuplicateNode)
 		nodes[2] = comeBack(t, nodes[2], nodes[0])
 		CheckAllPatients(t, nodes, 10)
 	})

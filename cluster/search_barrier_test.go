@@ -14,6 +14,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/shard"
 	"vertebra/index"
@@ -45,7 +46,7 @@ func TestSearchConfirmsAllShardsTogether(t *testing.T) {
 		Settle(t, c.nodes[0])
 		for _, n := range c.nodes {
 			Until(t, "a search has one barrier", func() bool { // a new leader is first checked by each replica alone
-				found, err := n.Search(client(t.Context(), 1, trace.FlagsSampled), nameQuery(t, "name1"), cluster.Freshness{})
+				found, err := n.Search(client(t.Context(), 1, trace.FlagsSampled), nameQuery(t, "name1"), base.Freshness{})
 				barriers := slices.DeleteFunc(c.of(1), func(s recordedSpan) bool { return s.Name != "cluster/proof" })
 				return err == nil && len(found.Matches) == 1 && len(barriers) == 1
 			})
@@ -86,7 +87,7 @@ func TestSearchGoroutinesDoNotGrowWithShards(t *testing.T) {
 				Pause(t, time.Second)
 				links["n1"].SetCut(true)
 				go pprof.Do(t.Context(), pprof.Labels("test", t.Name()), func(ctx context.Context) {
-					_, err := n.Search(ctx, q, cluster.Freshness{})
+					_, err := n.Search(ctx, q, base.Freshness{})
 					done <- err
 				})
 				Pause(t, time.Nanosecond) // time passes only once the search is blocked
@@ -135,8 +136,8 @@ func TestSearchWaitsForAFollowerThatIsBehind(t *testing.T) {
 		replicas, _ := n.Table().Searchers()
 		defer n.Table().ShardOf("s").Local().StallApply()()
 		Update(t, leader, "s", record.RequestID{}, Put("s", "ann", "leeds"))
-		found, err := n.Router().SearchLocal(t.Context(), nameQuery(t, "ann"), cluster.Freshness{}, replicas)
-		if !errors.Is(err, cluster.ErrUnavailable) {
+		found, err := n.Router().SearchLocal(t.Context(), nameQuery(t, "ann"), base.Freshness{}, replicas)
+		if !errors.Is(err, base.ErrUnavailable) {
 			t.Errorf("found %v, %v", found.Matches, err)
 		}
 	})
@@ -145,7 +146,7 @@ func TestSearchWaitsForAFollowerThatIsBehind(t *testing.T) {
 // Two nodes of five are no majority, although the leader and its follower still reach each other.
 func TestSearchNeedsAMajority(t *testing.T) {
 	checkNeedsMajority(t, func(t *testing.T, n *cluster.Node, replicas []*shard.Replica) error {
-		_, err := n.Router().SearchLocal(t.Context(), nameQuery(t, "ann"), cluster.Freshness{}, replicas)
+		_, err := n.Router().SearchLocal(t.Context(), nameQuery(t, "ann"), base.Freshness{}, replicas)
 		return err
 	})
 }
@@ -179,7 +180,7 @@ func checkNeedsMajority(t *testing.T, read func(*testing.T, *cluster.Node, []*sh
 				defer links[other.Identity().Node].SetCut(false)
 			}
 			began := time.Now()
-			if err := read(t, n, replicas); !errors.Is(err, cluster.ErrUnavailable) || time.Since(began) > shard.ConfirmTimeout {
+			if err := read(t, n, replicas); !errors.Is(err, base.ErrUnavailable) || time.Since(began) > shard.ConfirmTimeout {
 				t.Errorf("reading %d shards returned %v after %v", len(replicas), err, time.Since(began))
 			}
 		})

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/shard/candidates"
 	"vertebra/index"
@@ -20,10 +20,10 @@ func TestARareNameInALargeTown(t *testing.T) {
 		config.Profiles = map[record.Table]*index.Profile{record.Demographics: profile}
 		n := StartNode(t, config)
 		defer CloseNode(t, n)
-		writes := []cluster.BatchTxn{{Subject: "rare", Rule: PutBy(profile, "rare", "quincey", "leeds")}}
+		writes := []base.BatchTxn{{Subject: "rare", Rule: PutBy(profile, "rare", "quincey", "leeds")}}
 		for i := range candidates.WideFrom + 100 {
 			subject := record.Subject(fmt.Sprint("s", i))
-			writes = append(writes, cluster.BatchTxn{Subject: subject, Rule: PutBy(profile, subject, "smith", "leeds")})
+			writes = append(writes, base.BatchTxn{Subject: subject, Rule: PutBy(profile, subject, "smith", "leeds")})
 		}
 		for _, result := range n.UpdateAll(t.Context(), writes) {
 			if result.Err != nil {
@@ -32,7 +32,7 @@ func TestARareNameInALargeTown(t *testing.T) {
 		}
 		q := inTown("quincey", "leeds")
 		q.Profile, q.Any, q.Narrow, q.MaxPostings = profile, q.Narrow, nil, candidates.WideFrom+50
-		if found, err := n.Search(t.Context(), q, cluster.Freshness{}); err != nil || len(found.Matches) != 1 {
+		if found, err := n.Search(t.Context(), q, base.Freshness{}); err != nil || len(found.Matches) != 1 {
 			t.Errorf("found %v, %v; want one match", found.Matches, err)
 		}
 	})

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/shard"
 	"vertebra/cluster/shard/candidates"
@@ -61,13 +62,13 @@ func TestSearchRecordsAreRebuilt(t *testing.T) {
 		config := NodeConfig(t.TempDir())
 		config.MaxVersion = versions.Oldest
 		n := StartNode(t, config)
-		asks := make([]cluster.BatchTxn, people)
+		asks := make([]base.BatchTxn, people)
 		for i := range asks {
 			subject, name := record.Subject(fmt.Sprint("s", i)), "smith"
 			if i%100 == 0 {
 				name = "ann"
 			}
-			asks[i] = cluster.BatchTxn{Subject: subject, Rule: Put(subject, name, fmt.Sprint("town", i))}
+			asks[i] = base.BatchTxn{Subject: subject, Rule: Put(subject, name, fmt.Sprint("town", i))}
 		}
 		for _, resp := range n.UpdateAll(t.Context(), asks) {
 			if resp.Err != nil {
@@ -81,7 +82,7 @@ func TestSearchRecordsAreRebuilt(t *testing.T) {
 		found := func(text, name, town string, want int, narrowly bool) {
 			t.Helper()
 			before := n.Host().Index.Metrics().Searches
-			found, err := n.Search(t.Context(), inTown(name, town), cluster.Freshness{})
+			found, err := n.Search(t.Context(), inTown(name, town), base.Freshness{})
 			if err != nil || len(found.Matches) != want {
 				t.Errorf("%s: %d called %s are found in %s, %v; want %d", text, len(found.Matches), name, town, err, want)
 			}

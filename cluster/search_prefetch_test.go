@@ -8,6 +8,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/shard"
 	"vertebra/cluster/versions"
@@ -44,7 +45,7 @@ func TestMatchesComeWithTheirRecords(t *testing.T) {
 			NoError(t, err)
 			ctx := client(t.Context(), 1, trace.FlagsSampled)
 			hint := &prefetch.Hint{Keys: []record.Key{PatientKey(""), {Table: record.Pointers, Rest: "0"}}}
-			found, err := n.Search(prefetch.With(ctx, hint), q, cluster.Freshness{})
+			found, err := n.Search(prefetch.With(ctx, hint), q, base.Freshness{})
 			NoError(t, err)
 			if len(found.Matches) != people {
 				t.Fatalf("found %v", found.Matches)
@@ -79,7 +80,7 @@ func TestSearchAsksOnlyTheShardsOfItsSlots(t *testing.T) {
 		config.Shards = 4
 		n := StartNode(t, config)
 		const each = record.Slots / 4
-		for slots, want := range map[index.SlotRange][]cluster.ShardID{
+		for slots, want := range map[index.SlotRange][]base.ShardID{
 			{Low: 0, High: each - 1}:         {1},
 			{Low: each - 1, High: each}:      {1, 2},
 			{Low: 2 * each, High: 2 * each}:  {3},
@@ -88,9 +89,9 @@ func TestSearchAsksOnlyTheShardsOfItsSlots(t *testing.T) {
 			q, err := ParseQuery(fmt.Appendf(nil, "10 %d leeds", FieldTown))
 			NoError(t, err)
 			q.Slots = &slots
-			found, err := n.Search(t.Context(), q, cluster.Freshness{})
+			found, err := n.Search(t.Context(), q, base.Freshness{})
 			NoError(t, err)
-			var got []cluster.ShardID
+			var got []base.ShardID
 			for _, at := range found.Position.Places() {
 				got = append(got, at.Shard)
 			}

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/requests"
 	"vertebra/storage/record"
@@ -18,13 +18,13 @@ func TestAHitThatIsNotHereIsRefusedAsAnyRead(t *testing.T) {
 		found := requests.SearchResult{Position: made.Position}
 		ahead := made.Position.Of(n.Table().ShardOf("a").ID)
 		ahead.Index += 1000
-		view, err := n.ViewAtSearch(t.Context(), requests.SearchResult{Position: cluster.Position{}.With(ahead)}, "a")
+		view, err := n.ViewAtSearch(t.Context(), requests.SearchResult{Position: base.Position{}.With(ahead)}, "a")
 		NoError(t, err)
-		if _, _, err := view.Get(PatientKey("a")); !errors.Is(err, cluster.ErrUnavailable) {
+		if _, _, err := view.Get(PatientKey("a")); !errors.Is(err, base.ErrUnavailable) {
 			t.Errorf("at a position that the replica has not reached: %v", err)
 		}
 		CloseNode(t, n)
-		if _, err := n.ViewAtSearch(t.Context(), found, "a"); !errors.Is(err, cluster.ErrClosed) {
+		if _, err := n.ViewAtSearch(t.Context(), found, "a"); !errors.Is(err, base.ErrClosed) {
 			t.Errorf("at a closed node: %v", err)
 		}
 	})

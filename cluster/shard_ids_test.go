@@ -11,6 +11,7 @@ import (
 	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/jobs"
+	"vertebra/cluster/jobs/jobapi"
 	"vertebra/cluster/placement"
 	"vertebra/lab/testenv"
 	"vertebra/storage/record"
@@ -99,7 +100,7 @@ func TestWideShardIDsSurviveARestart(t *testing.T) {
 func TestQueueKeysOfAbsorbedShardsSortInOrder(t *testing.T) {
 	previous := ""
 	for _, id := range []int{0, 1023, 2047, 2048, 4096, placement.MaxShardID} {
-		key := jobs.QueueKeySuffix(cluster.EventID{Index: 7, Ordinal: id << 21}, 0)
+		key := jobs.QueueKeySuffix(jobapi.EventID{Index: 7, Ordinal: id << 21}, 0)
 		if key <= previous || id <= 1023 && len(key) != 14 {
 			t.Errorf("shard %d has the key %x, after %x", id, key, previous)
 		}
@@ -108,11 +109,11 @@ func TestQueueKeysOfAbsorbedShardsSortInOrder(t *testing.T) {
 }
 
 func TestPositionHoldsAllShardsWithTheHighestIDs(t *testing.T) {
-	p := cluster.Position{}.With(base.LogPosition{Index: 1})
-	for i := range cluster.ShardID(placement.MaxShards) {
+	p := base.Position{}.With(base.LogPosition{Index: 1})
+	for i := range base.ShardID(placement.MaxShards) {
 		p = p.With(base.LogPosition{Shard: placement.MaxShardID - i, Generation: 1 << 16, Index: 1 << 50})
 	}
-	if parsed, err := cluster.ParsePosition(p.String()); err != nil || parsed.Of(base.MaxShardID).Index != 1<<50 {
+	if parsed, err := base.ParsePosition(p.String()); err != nil || parsed.Of(base.MaxShardID).Index != 1<<50 {
 		t.Error("the position was not preserved:", err)
 	}
 }

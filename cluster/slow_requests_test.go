@@ -9,9 +9,11 @@ import (
 	"time"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/shard/readtrace"
 	"vertebra/cluster/slowlog"
+	"vertebra/lab/diskfault"
 	"vertebra/lab/labdisk"
 	"vertebra/storage/record"
 )
@@ -39,7 +41,7 @@ func expectWaits(t *testing.T, request func(context.Context) error, want ...stri
 
 func readThrough(n *cluster.Node, subject record.Subject) func(context.Context) error {
 	return func(ctx context.Context) error {
-		v, err := n.View(ctx, subject, cluster.Freshness{})
+		v, err := n.View(ctx, subject, base.Freshness{})
 		if err == nil {
 			v.Close()
 		}
@@ -55,7 +57,7 @@ func writeThrough(n *cluster.Node, subject record.Subject) func(context.Context)
 }
 
 func TestWaitForAConflictIsTraced(t *testing.T) {
-	eachLayout(t, func(f *farReader, id cluster.ShardID) {
+	eachLayout(t, func(f *farReader, id base.ShardID) {
 		ann, want := f.inShard("ann", id), "conflict"
 		if f.reader.Table().ShardByID(id).Local() == nil {
 			want = "remote conflict"
@@ -85,7 +87,7 @@ func TestWaitForASilentLeaderIsTraced(t *testing.T) {
 		Settle(t, nodes[0])
 		pinLeader(t, nodes, 1, "n3")
 		pinLeader(t, nodes, 2, "n3")
-		Get(t, nodes[0], "ann", cluster.Freshness{})
+		Get(t, nodes[0], "ann", base.Freshness{})
 		nodes[0].DeclineLeases(true)
 		defer centres.Isolate(2)()
 		var reading sync.WaitGroup
@@ -93,7 +95,7 @@ func TestWaitForASilentLeaderIsTraced(t *testing.T) {
 		reading.Go(func() { expectWaits(t, readThrough(nodes[0], "ann"), "election") })
 		search := func(ctx context.Context) error {
 			q, _ := ParseQuery(fmt.Appendf(nil, "5 %d ann", FieldName))
-			_, err := nodes[0].Search(ctx, q, cluster.Freshness{})
+			_, err := nodes[0].Search(ctx, q, base.Freshness{})
 			return err
 		}
 		if r := expectWaits(t, search, "election"); r.Peer != "n3" {
@@ -110,9 +112,9 @@ func TestWaitForADiskIsTraced(t *testing.T) {
 				c.FS = disk.FS
 			}
 		})
-		NoError(t, disk.Set(labdisk.Faults{FsyncDelay: labdisk.Duration(300 * time.Millisecond)}))
+		NoError(t, disk.Set(diskfault.Faults{FsyncDelay: diskfault.Duration(300 * time.Millisecond)}))
 		expectWaits(t, writeThrough(f.nodes[1], f.inShard("ann", 1)), "remote disk")
-		NoError(t, disk.Set(labdisk.Faults{}))
+		NoError(t, disk.Set(diskfault.Faults{}))
 	})
 }
 

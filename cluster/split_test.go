@@ -101,7 +101,7 @@ func (c *traffic) do(what string, request func(*cluster.Node) error) {
 		if err == nil {
 			return
 		}
-		lost := errors.Is(err, cluster.ErrUnavailable) || errors.Is(err, cluster.ErrOutcomeUnknown)
+		lost := errors.Is(err, base.ErrUnavailable) || errors.Is(err, base.ErrOutcomeUnknown)
 		if !lost || len(nodes) == 1 {
 			c.t.Errorf("%s: %v", what, err)
 		} else {
@@ -115,7 +115,7 @@ func (c *traffic) round(i int) {
 	ctx, subject, next := c.t.Context(), trafficSubject(i), c.versions[i].Load()+1
 	var id record.RequestID
 	binary.LittleEndian.PutUint64(id[:], rand.Uint64())
-	var written cluster.TxnResult
+	var written base.TxnResult
 	c.do("write", func(n *cluster.Node) (err error) {
 		written, err = n.Update(ctx, subject, id, func(v record.Reader) (record.Mutation, error) {
 			m, err := EmitRule(subject, fmt.Sprint(next), "m"+fmt.Sprint(i%3))(v)
@@ -141,15 +141,15 @@ func (c *traffic) round(i int) {
 		})
 	}
 	read(i, func(n *cluster.Node) (*cluster.View, error) {
-		return n.View(ctx, subject, cluster.Freshness{Level: cluster.Positioned, Position: written.Position})
+		return n.View(ctx, subject, base.Freshness{Level: base.Positioned, Position: written.Position})
 	})
 	other := rand.N(trafficPeople)
 	read(other, func(n *cluster.Node) (*cluster.View, error) {
-		return n.View(ctx, trafficSubject(other), cluster.Freshness{})
+		return n.View(ctx, trafficSubject(other), base.Freshness{})
 	})
 	read(other, func(n *cluster.Node) (*cluster.View, error) { // alternate between postings (name) and bleve (town)
 		q, _ := ParseQuery([]byte([]string{"100 1 ann", "100 2 leeds"}[next%2]))
-		found, err := n.Search(ctx, q, cluster.Freshness{})
+		found, err := n.Search(ctx, q, base.Freshness{})
 		if err != nil {
 			return nil, err
 		}
@@ -190,7 +190,7 @@ func (c *traffic) verify() {
 		for version := range c.versions[i].Load() {
 			want = append(want, fmt.Sprint(version+1))
 		}
-		if _, version := Get(c.t, n, trafficSubject(i), cluster.Freshness{}); int(version) != len(want) || !slices.Equal(got, want) {
+		if _, version := Get(c.t, n, trafficSubject(i), base.Freshness{}); int(version) != len(want) || !slices.Equal(got, want) {
 			c.t.Errorf("person %d has version %d and the events %v, after %d writes", i, version, got, len(want))
 		}
 	}
@@ -210,7 +210,7 @@ func TestSplitOfALoneNode(t *testing.T) {
 			return record.Mutation{Request: record.RequestID{7}, Appends: []record.Append{{Key: record.Key{Subject: subject, Table: Pictures}}}}, nil
 		}
 	}
-	positions := map[record.Subject]cluster.Position{}
+	positions := map[record.Subject]base.Position{}
 	for i := range 16 {
 		subject := record.Subject(fmt.Sprint("a", i))
 		SetAlarm(t, n, AlarmKey(subject, "x"), "3600")
@@ -234,15 +234,15 @@ func TestSplitOfALoneNode(t *testing.T) {
 		if lines := FiredAlarms(t, n, subject); len(lines) != 1 {
 			t.Errorf("a timer from before the splits has fired %d times", len(lines))
 		}
-		Get(t, n, subject, cluster.Freshness{Level: cluster.Positioned, Position: position})
+		Get(t, n, subject, base.Freshness{Level: base.Positioned, Position: position})
 	}
 	for subject := range positions {
 		if Update(t, n, subject, record.RequestID{7}, remembered(subject)).Replay == nil {
 			t.Error("a request from before the splits is not remembered")
 		}
 	}
-	never := cluster.Position{}.With(cluster.LogPosition{Shard: n.Shard("a0"), Generation: 3, Index: 1})
-	if _, err := n.View(t.Context(), "a0", cluster.Freshness{Level: cluster.Positioned, Position: never}); !errors.Is(err, cluster.ErrBadPosition) {
+	never := base.Position{}.With(base.LogPosition{Shard: n.Shard("a0"), Generation: 3, Index: 1})
+	if _, err := n.View(t.Context(), "a0", base.Freshness{Level: base.Positioned, Position: never}); !errors.Is(err, base.ErrBadPosition) {
 		t.Errorf("a position of a generation that there never was: %v", err)
 	}
 }
@@ -482,7 +482,7 @@ func TestComparingRightAfterASplit(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		n := StartCluster(t, 1, func(c *cluster.Config) { c.Shards, c.Voters = 1, 1 })[0]
 		planned := BeginSplit(t, n, 1)
-		Until(t, "the shard is made", func() bool { return n.Table().ShardByID(cluster.ShardID(planned.New)) != nil })
+		Until(t, "the shard is made", func() bool { return n.Table().ShardByID(base.ShardID(planned.New)) != nil })
 		err := n.CompareReplicas(t.Context(), func(c control.Comparison) {
 			if c.Err != nil {
 				t.Errorf("shard %d: %v", c.Shard, c.Err)

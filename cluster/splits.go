@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/datadir"
 	"vertebra/cluster/faultpoint"
 	"vertebra/cluster/placement"
@@ -99,7 +100,7 @@ func (rs *replicaSet) openNewShards(ctx context.Context, confirmed bool) (missin
 func (rs *replicaSet) inherit(s *shard.Shard) error {
 	var parent *shard.Replica
 	for _, other := range rs.table.Shards() {
-		if r := other.Local(); r != nil && ShardID(r.State.Bounds().SplitChild) == s.ID {
+		if r := other.Local(); r != nil && base.ShardID(r.State.Bounds().SplitChild) == s.ID {
 			parent = r
 		}
 	}

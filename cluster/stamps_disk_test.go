@@ -6,9 +6,11 @@ import (
 	"time"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/datadir"
 	"vertebra/cluster/stamps"
+	"vertebra/lab/diskfault"
 	"vertebra/lab/labdisk"
 )
 
@@ -28,12 +30,12 @@ func TestABadDiskDelaysStampsButNoRead(t *testing.T) {
 	const lasts, slowestRead = 30 * time.Second, 50 * time.Millisecond
 	belowFloor := uint64(1 << 19)
 	for name, c := range map[string]struct {
-		faults labdisk.Faults
+		faults diskfault.Faults
 		delays bool
 	}{
-		"healthy": {labdisk.Faults{}, false},
-		"slow":    {labdisk.Faults{FsyncDelay: labdisk.Duration(5 * time.Second)}, true},
-		"full":    {labdisk.Faults{AvailableBytes: &belowFloor}, true},
+		"healthy": {diskfault.Faults{}, false},
+		"slow":    {diskfault.Faults{FsyncDelay: diskfault.Duration(5 * time.Second)}, true},
+		"full":    {diskfault.Faults{AvailableBytes: &belowFloor}, true},
 	} {
 		RunSimulated(t, name, func(t *testing.T) {
 			disks := &faultyDisks{disks: map[string]*labdisk.Disk{}}
@@ -47,7 +49,7 @@ func TestABadDiskDelaysStampsButNoRead(t *testing.T) {
 			for end := time.Now().Add(lasts); time.Now().Before(end); {
 				for _, n := range nodes {
 					began := time.Now()
-					body, _ := Get(t, n, "s0", cluster.Freshness{})
+					body, _ := Get(t, n, "s0", base.Freshness{})
 					if took := time.Since(began); body != "name0|leeds" || took > slowestRead {
 						t.Fatalf("%s read %q in %v", n.Identity().Node, body, took)
 					}
@@ -55,7 +57,7 @@ func TestABadDiskDelaysStampsButNoRead(t *testing.T) {
 				Pause(t, 130*time.Millisecond) // so that reads meet every phase of a stamp
 			}
 			for _, n := range nodes {
-				disks.set(t, n, labdisk.Faults{})
+				disks.set(t, n, diskfault.Faults{})
 			}
 			Pause(t, witnessed)
 			seconds := int(time.Since(started).Round(time.Second).Seconds())

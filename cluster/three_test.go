@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/control"
 	"vertebra/index"
@@ -24,7 +25,7 @@ func TestWritesAreVisibleOnEveryNode(t *testing.T) {
 		name := fmt.Sprint("name", i)
 		Update(t, writer, subject, record.RequestID{}, Put(subject, name, "leeds"))
 		for k, reader := range nodes {
-			if body, version := Get(t, reader, subject, cluster.Freshness{}); body != name+"|leeds" || version != uint64(i/20+1) {
+			if body, version := Get(t, reader, subject, base.Freshness{}); body != name+"|leeds" || version != uint64(i/20+1) {
 				t.Fatalf("%d: node %d reads %q version %d", i, k+1, body, version)
 			}
 			for field, value := range map[index.Field]string{FieldName: name} {
@@ -57,7 +58,7 @@ func TestThreeNodesLoseNoUpdate(t *testing.T) {
 		writers.Wait()
 		for s := range 6 {
 			subject := record.Subject(fmt.Sprint("s", s))
-			if _, version := Get(t, nodes[s%3], subject, cluster.Freshness{}); version != 20 {
+			if _, version := Get(t, nodes[s%3], subject, base.Freshness{}); version != 20 {
 				t.Errorf("s%d: version %d, want 20", s, version)
 			}
 		}

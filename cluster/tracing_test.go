@@ -13,6 +13,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
@@ -262,7 +263,7 @@ func TestATraceGoesThroughTheCluster(t *testing.T) {
 }
 
 func look(ctx context.Context, n *cluster.Node, subject record.Subject) error {
-	v, err := n.View(ctx, subject, cluster.Freshness{})
+	v, err := n.View(ctx, subject, base.Freshness{})
 	if err == nil {
 		v.Close()
 	}
@@ -278,7 +279,7 @@ func (c *tracedNodes) readsOutside(t *testing.T, at *cluster.Node, subject recor
 		"search": func(ctx context.Context) error {
 			q, err := ParseQuery(fmt.Appendf(nil, "5 %d secretname", FieldName))
 			if err == nil {
-				_, err = at.Search(ctx, q, cluster.Freshness{})
+				_, err = at.Search(ctx, q, base.Freshness{})
 			}
 			return err
 		},
@@ -359,7 +360,7 @@ func TestTracingThatIsOffAllocatesNothing(t *testing.T) {
 		made := testing.AllocsPerRun(100, func() {
 			ctx, hop := s.StartSpan(test.ctx, shard.SpanPropose)
 			hop.Stages(nil)
-			hop.End(cluster.ErrStale)
+			hop.End(base.ErrStale)
 			if ctx != test.ctx || hop.On() {
 				t.Error(name, "makes a span")
 			}

@@ -13,10 +13,12 @@ import (
 	"time"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/health"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard/readtrace"
+	"vertebra/lab/diskfault"
 	"vertebra/lab/labdisk"
 	"vertebra/lab/simnet"
 	"vertebra/lab/testenv"
@@ -94,7 +96,7 @@ func (c *sickCluster) offer(d time.Duration, sick int) *clientCounts {
 
 func (c *sickCluster) read(n *cluster.Node, counts *clientCounts) error {
 	trace := readtrace.New(c.t.Context())
-	v, err := n.View(trace, record.Subject(fmt.Sprint("r", rand.N(1000))), cluster.Freshness{})
+	v, err := n.View(trace, record.Subject(fmt.Sprint("r", rand.N(1000))), base.Freshness{})
 	if err != nil {
 		return err
 	}
@@ -156,13 +158,13 @@ func (c *sickCluster) pausing(centre int, lasts, period time.Duration) (restore 
 
 // slowDisks delays the syncs in a data centre.
 func (c *sickCluster) slowDisks(centre int, delay time.Duration) (restore func()) {
-	set := func(faults labdisk.Faults) {
+	set := func(faults diskfault.Faults) {
 		for i := centre; i < len(c.nodes); i += 3 {
 			NoError(c.t, c.disks[i].Set(faults))
 		}
 	}
-	set(labdisk.Faults{FsyncDelay: labdisk.Duration(delay)})
-	return func() { set(labdisk.Faults{}) }
+	set(diskfault.Faults{FsyncDelay: diskfault.Duration(delay)})
+	return func() { set(diskfault.Faults{}) }
 }
 
 // unsteady returns the nodes that the status marks.

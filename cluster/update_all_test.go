@@ -6,7 +6,6 @@ import (
 	"sync"
 	"testing"
 
-	"vertebra/cluster"
 	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/storage/record"
@@ -25,7 +24,7 @@ func TestUpdateAllMatchesUpdate(t *testing.T) {
 				m.Request, m.Outcome = id, record.Outcome{Status: 200, Version: m.Writes[0].Version}
 				return m, err
 			}
-			asks := []cluster.BatchTxn{
+			asks := []base.BatchTxn{
 				{Subject: subject(0), Rule: Put(subject(0), "ann", "leeds")},
 				{Subject: subject(1), Request: id, Rule: remembered},
 				{Subject: subject(2), Rule: func(record.Reader) (record.Mutation, error) { return record.Mutation{}, refused }},
@@ -50,7 +49,7 @@ func TestUpdateAllMatchesUpdate(t *testing.T) {
 				}
 			}
 			for i, want := range []uint64{4, 1, 0, 0} {
-				if _, version := Get(t, nodes[(k+1)%3], subject(i), cluster.Freshness{}); version != want {
+				if _, version := Get(t, nodes[(k+1)%3], subject(i), base.Freshness{}); version != want {
 					t.Errorf("node %d: decision %d left version %d, not %d", k+1, i, version, want)
 				}
 			}
@@ -67,10 +66,10 @@ func TestUpdateAllLosesNoWrite(t *testing.T) {
 		for _, n := range nodes {
 			deciding.Go(func() {
 				for range rounds {
-					asks := make([]cluster.BatchTxn, people)
+					asks := make([]base.BatchTxn, people)
 					for i := range asks {
 						subject := record.Subject(fmt.Sprint("s", i))
-						asks[i] = cluster.BatchTxn{Subject: subject, Rule: Put(subject, "ann", "leeds")}
+						asks[i] = base.BatchTxn{Subject: subject, Rule: Put(subject, "ann", "leeds")}
 					}
 					for _, a := range n.UpdateAll(t.Context(), asks) {
 						if a.Err != nil {
@@ -82,7 +81,7 @@ func TestUpdateAllLosesNoWrite(t *testing.T) {
 		}
 		deciding.Wait()
 		for i := range people {
-			if _, version := Get(t, nodes[i%3], record.Subject(fmt.Sprint("s", i)), cluster.Freshness{}); version != rounds*uint64(len(nodes)) {
+			if _, version := Get(t, nodes[i%3], record.Subject(fmt.Sprint("s", i)), base.Freshness{}); version != rounds*uint64(len(nodes)) {
 				t.Errorf("person %d has version %d", i, version)
 			}
 		}
@@ -97,7 +96,7 @@ func TestUpdateAllRejectsOversizedMutation(t *testing.T) {
 			return record.Mutation{Writes: []record.Write{{Key: PatientKey("large"), Version: 1, Body: make([]byte, record.MaxMutationBytes)}}}, nil
 		}
 		for k, n := range nodes {
-			for _, asks := range [][]cluster.BatchTxn{
+			for _, asks := range [][]base.BatchTxn{
 				{{Subject: "large", Rule: large}},
 				{{Subject: "large", Rule: large}, {Subject: "small", Rule: Put("small", "ann", "leeds")}},
 			} {

@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
-	"vertebra/cluster/control"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/versions"
 )
@@ -51,7 +51,7 @@ func TestHeldVersionAllowsRollbackUntilFinalised(t *testing.T) {
 		// The record of n3's hold outlives the rollback, and must not count.
 		replace(2, previousRelease)
 		awaitProblem(t, nodes[0], placement.Note, "by n1, n2, so")
-		if refused, ok := errors.AsType[*control.RefusedError](finalise()); !ok || !strings.Contains(refused.Reason, "remove n3 first") {
+		if refused, ok := errors.AsType[*base.RefusedError](finalise()); !ok || !strings.Contains(refused.Reason, "remove n3 first") {
 			t.Fatalf("finalising with an older node: %v", refused)
 		}
 		replace(2, holdingVersion)
@@ -66,7 +66,7 @@ func TestHeldVersionAllowsRollbackUntilFinalised(t *testing.T) {
 		untilWriting(t, nodes, versions.Newest)
 		CloseNode(t, nodes[2])
 		nodes[2] = restart(t, nodes[2], previousRelease, nodes)
-		if err := <-nodes[2].Failed(); !errors.Is(err, control.ErrTooOld) {
+		if err := <-nodes[2].Failed(); !errors.Is(err, base.ErrTooOld) {
 			t.Errorf("rolling back after finalising: %v", err)
 		}
 	})

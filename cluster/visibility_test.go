@@ -3,7 +3,7 @@ package cluster_test
 import (
 	"testing"
 
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/storage/record"
 )
@@ -26,7 +26,7 @@ func TestVisibilityWaitsForConsumers(t *testing.T) {
 		r.Announce(r.State.AppliedIndex())
 		r.AdvanceVisible()
 		visible, fed := r.Visible.Load(), r.FedIndex()
-		body, _ := Get(t, n, "s1", cluster.Freshness{})
+		body, _ := Get(t, n, "s1", base.Freshness{})
 		found, _ := Find(t, n, FieldTown, "leeds", 5)
 		resume()
 		if err := <-done; err != nil {

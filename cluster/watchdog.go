@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/health"
 	"vertebra/cluster/membership"
 	"vertebra/cluster/shard"
@@ -38,10 +39,10 @@ type watchdog struct {
 
 	headroom       headroom
 	handOvers      *prometheus.CounterVec
-	lastHandOver   map[ShardID]time.Time // read only by run
+	lastHandOver   map[base.ShardID]time.Time // read only by run
 	slow, stopping atomic.Bool
 	// If set, stalledShard is a shard whose raft loop is stalled with no disk operation pending.
-	stalledShard atomic.Pointer[ShardID]
+	stalledShard atomic.Pointer[base.ShardID]
 
 	mu   sync.Mutex // guards load
 	load membership.Load
@@ -76,7 +77,7 @@ func newWatchdog(table *shard.Table, disk *diskMonitor, config watchdogConfig) *
 		config:       config,
 		headroom:     headroom{host: table.Host, table: table, disk: disk, config: config},
 		handOvers:    handOvers,
-		lastHandOver: map[ShardID]time.Time{},
+		lastHandOver: map[base.ShardID]time.Time{},
 	}
 }
 
@@ -187,7 +188,7 @@ func (w *watchdog) check(now time.Time) health.QuarantineCause {
 // markStuck marks stuck replicas and returns the longest waits in progress.
 func (w *watchdog) markStuck(now time.Time) (longest waits) {
 	limit := w.disk.stuckAfter()
-	var stalled *ShardID
+	var stalled *base.ShardID
 	for _, s := range w.table.Shards() {
 		r := s.Local()
 		if r == nil {

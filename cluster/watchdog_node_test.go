@@ -14,10 +14,12 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/health"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
+	"vertebra/lab/diskfault"
 	"vertebra/lab/labdisk"
 	"vertebra/lab/testenv"
 	"vertebra/storage"
@@ -45,13 +47,13 @@ func (s *faultyDisks) config(c *cluster.Config) {
 }
 
 // set injects faults into a node's disk, and clears them before the node closes.
-func (s *faultyDisks) set(t testing.TB, n *cluster.Node, f labdisk.Faults) {
+func (s *faultyDisks) set(t testing.TB, n *cluster.Node, f diskfault.Faults) {
 	t.Helper()
 	disk := s.disks[n.Identity().Node]
 	if err := disk.Set(f); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = disk.Set(labdisk.Faults{}) })
+	t.Cleanup(func() { _ = disk.Set(diskfault.Faults{}) })
 }
 
 // led counts the shards that a node leads, the control group too.
@@ -130,7 +132,7 @@ func writes(nodes []*cluster.Node, subject record.Subject) (end func() (gap time
 			deadline, stop := context.WithTimeout(context.Background(), HangTimeout)
 			_, err := nodes[int(i)%len(nodes)].Update(deadline, subject, id, remembered)
 			stop()
-			if errors.Is(err, cluster.ErrUnavailable) || errors.Is(err, cluster.ErrOutcomeUnknown) {
+			if errors.Is(err, base.ErrUnavailable) || errors.Is(err, base.ErrOutcomeUnknown) {
 				i-- // an election can outlast LeaderTimeout: the client makes the same request again
 				continue
 			}
@@ -154,9 +156,9 @@ func writes(nodes []*cluster.Node, subject record.Subject) (end func() (gap time
 func TestASlowLeaderHandsOver(t *testing.T) {
 	testenv.SkipByDefault(t)
 	t.Parallel()
-	for name, faults := range map[string]labdisk.Faults{
-		"slow":    {FsyncDelay: labdisk.Duration(300 * time.Millisecond)},
-		"stalled": {FsyncDelay: labdisk.Duration(time.Hour)},
+	for name, faults := range map[string]diskfault.Faults{
+		"slow":    {FsyncDelay: diskfault.Duration(300 * time.Millisecond)},
+		"stalled": {FsyncDelay: diskfault.Duration(time.Hour)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -180,7 +182,7 @@ func TestASlowLeaderHandsOver(t *testing.T) {
 			handed := time.Since(began)
 			writeWithout(t, nodes, sick, subject)
 			Until(t, "the node says that it is slow", func() bool { return cluster.IsSlow(sick) })
-			disks.set(t, sick, labdisk.Faults{})
+			disks.set(t, sick, diskfault.Faults{})
 			Until(t, "it leads again", func() bool { return !cluster.IsSlow(sick) && led(sick) > 0 })
 			gap, acked, errs := end()
 			t.Logf("handed over after %v, longest gap between writes %v, %d written", handed.Round(time.Millisecond), gap.Round(time.Millisecond), acked)
@@ -192,7 +194,7 @@ func TestASlowLeaderHandsOver(t *testing.T) {
 				t.Error("the watchdog handed nothing over")
 			}
 			for _, n := range nodes {
-				if _, version := Get(t, n, subject, cluster.Freshness{}); version != acked {
+				if _, version := Get(t, n, subject, base.Freshness{}); version != acked {
 					t.Errorf("%s: version %d after %d writes", n.Identity().Node, version, acked)
 				}
 			}
@@ -211,7 +213,7 @@ func writeWithout(t testing.TB, nodes []*cluster.Node, sick *cluster.Node, subje
 
 // runWithFaults runs a parallel subtest that gives a disk faults. A write that hangs or fails blocks while Pebble holds
 // mutexes, which would stop simulated time, so those faults run in real time.
-func runWithFaults(t *testing.T, name string, faults labdisk.Faults, test func(*testing.T)) {
+func runWithFaults(t *testing.T, name string, faults diskfault.Faults, test func(*testing.T)) {
 	if !faults.Hangs && faults.WriteError == "" {
 		RunSimulated(t, name, test)
 		return
@@ -277,7 +279,7 @@ func TestAllNodesSlow(t *testing.T) {
 func TestASlowNodeLeadsForOneThatCannotWrite(t *testing.T) {
 	t.Parallel()
 	little := uint64(1 << 19)
-	for name, faults := range map[string]labdisk.Faults{"hangs": {Hangs: true}, "full": {AvailableBytes: &little}} {
+	for name, faults := range map[string]diskfault.Faults{"hangs": {Hangs: true}, "full": {AvailableBytes: &little}} {
 		runWithFaults(t, name, faults, func(t *testing.T) {
 			disks := &faultyDisks{disks: map[string]*labdisk.Disk{}}
 			nodes := StartCluster(t, 3, disks.config)
@@ -327,7 +329,7 @@ func TestASlowNodeIsTheLastToGiveItsState(t *testing.T) {
 func TestAFullDisk(t *testing.T) {
 	t.Parallel()
 	little, much := uint64(1<<19), uint64(1<<40)
-	for name, faults := range map[string]labdisk.Faults{
+	for name, faults := range map[string]diskfault.Faults{
 		"low":   {AvailableBytes: &little},
 		"full":  {WriteError: "ENOSPC"},
 		"quota": {WriteError: "ENOSPC", AvailableBytes: &much},
@@ -356,12 +358,12 @@ func TestAFullDisk(t *testing.T) {
 			var reads atomic.Int64
 			for i := range 30 {
 				s := record.Subject(fmt.Sprint("s", i))
-				if body, _ := Get(t, sick, s, cluster.Freshness{}); body != fmt.Sprintf("name%d|leeds", i) {
+				if body, _ := Get(t, sick, s, base.Freshness{}); body != fmt.Sprintf("name%d|leeds", i) {
 					t.Errorf("%s reads %q of %v", sick.Identity().Node, body, s)
 				}
 				reads.Add(1)
 			}
-			disks.set(t, sick, labdisk.Faults{})
+			disks.set(t, sick, diskfault.Faults{})
 			Until(t, "it takes writes and leads again", func() bool { return !cluster.IsReadOnly(sick) && led(sick) > 0 })
 			gap, acked, errs := end()
 			t.Logf("%s: handed over after %v, longest gap between writes %v, %d written, %d read there", name, handed.Round(time.Millisecond), gap.Round(time.Millisecond), acked, reads.Load())
@@ -372,7 +374,7 @@ func TestAFullDisk(t *testing.T) {
 				t.Errorf("no write for %v", gap)
 			}
 			for _, n := range nodes {
-				if _, version := Get(t, n, subject, cluster.Freshness{}); version != acked {
+				if _, version := Get(t, n, subject, base.Freshness{}); version != acked {
 					t.Errorf("%s: version %d after %d writes", n.Identity().Node, version, acked)
 				}
 			}
@@ -396,7 +398,7 @@ func TestAFullLeaderTriesAgain(t *testing.T) {
 		}
 		end := writes(nodes, subject)
 		little := uint64(1 << 19)
-		disks.set(t, sick, labdisk.Faults{AvailableBytes: &little})
+		disks.set(t, sick, diskfault.Faults{AvailableBytes: &little})
 		Until(t, "others lead all shards", func() bool { return led(sick) == 0 })
 		if gap, _, errs := end(); gap > gapMost || len(errs) > 0 {
 			t.Errorf("no write for %v, errors %v", gap, errs)
@@ -430,21 +432,21 @@ func TestAFullDiskOfALoneNode(t *testing.T) {
 		defer CloseNode(t, n)
 		Update(t, n, "a", record.RequestID{}, Put("a", "ann", "leeds"))
 		little := uint64(1 << 19)
-		disks.set(t, n, labdisk.Faults{AvailableBytes: &little})
+		disks.set(t, n, diskfault.Faults{AvailableBytes: &little})
 		Until(t, "it is read-only", func() bool { return cluster.IsReadOnly(n) })
 		Until(t, "operators are told", func() bool {
 			s, err := n.Status(t.Context())
 			return err == nil && slices.ContainsFunc(s.Problems, func(p placement.Problem) bool { return strings.Contains(p.Text, "is read-only") })
 		})
 		_, err := n.Update(t.Context(), "a", record.RequestID{}, Put("a", "bob", "york"))
-		var again *cluster.RetryError
-		if !errors.Is(err, cluster.ErrReadOnly) || !errors.As(err, &again) || again.After <= 0 {
+		var again *base.RetryError
+		if !errors.Is(err, base.ErrReadOnly) || !errors.As(err, &again) || again.After <= 0 {
 			t.Fatalf("a write on a full disk: %v", err)
 		}
-		if body, _ := Get(t, n, "a", cluster.Freshness{}); body != "ann|leeds" {
+		if body, _ := Get(t, n, "a", base.Freshness{}); body != "ann|leeds" {
 			t.Errorf("reads %q", body)
 		}
-		disks.set(t, n, labdisk.Faults{})
+		disks.set(t, n, diskfault.Faults{})
 		Until(t, "it takes writes", func() bool { return !cluster.IsReadOnly(n) })
 		Update(t, n, "a", record.RequestID{}, Put("a", "bob", "york"))
 	})
@@ -459,20 +461,20 @@ func TestClosingOnAFullDisk(t *testing.T) {
 	disks.config(&config)
 	n := StartNode(t, config)
 	Update(t, n, "a", record.RequestID{}, Put("a", "ann", "leeds"))
-	disks.set(t, n, labdisk.Faults{WriteError: "ENOSPC", AvailableBytes: &much})
+	disks.set(t, n, diskfault.Faults{WriteError: "ENOSPC", AvailableBytes: &much})
 	go func(n *cluster.Node) { _, _ = n.Update(t.Context(), "b", record.RequestID{}, Put("b", "bob", "york")) }(n)
 	Until(t, "the write waits", func() bool { return cluster.IsOutOfSpace(n) })
 	if err := n.Close(); !errors.Is(err, storage.ErrNoSpace) {
 		t.Errorf("closing: %v", err)
 	}
-	disks.set(t, n, labdisk.Faults{})
+	disks.set(t, n, diskfault.Faults{})
 	Until(t, "the folder is free", func() bool {
 		var err error
 		n, err = cluster.Start(t.Context(), config)
 		return err == nil
 	})
 	defer CloseNode(t, n)
-	if body, _ := Get(t, n, "a", cluster.Freshness{}); body != "ann|leeds" {
+	if body, _ := Get(t, n, "a", base.Freshness{}); body != "ann|leeds" {
 		t.Errorf("reads %q", body)
 	}
 }
@@ -486,10 +488,10 @@ func TestStartingOnAFullDisk(t *testing.T) {
 	var removed atomic.Int32 // the checksum file, then one file per probe for space
 	config.FS = probedFS{disk.FS, func() {
 		if removed.Add(1) == 3 {
-			_ = disk.Set(labdisk.Faults{})
+			_ = disk.Set(diskfault.Faults{})
 		}
 	}}
-	if err := disk.Set(labdisk.Faults{WriteError: "ENOSPC", AvailableBytes: new(uint64(1 << 40))}); err != nil {
+	if err := disk.Set(diskfault.Faults{WriteError: "ENOSPC", AvailableBytes: new(uint64(1 << 40))}); err != nil {
 		t.Fatal(err)
 	}
 	CloseNode(t, StartNode(t, config))
@@ -543,10 +545,10 @@ func TestFreeSpaceIsConfirmedByWriting(t *testing.T) {
 	config.Clock = shard.SystemClock{}
 	config.FS = probedFS{disk.FS, func() {
 		if tries++; tries == 3 {
-			_ = disk.Set(labdisk.Faults{})
+			_ = disk.Set(diskfault.Faults{})
 		}
 	}}
-	if err := disk.Set(labdisk.Faults{WriteError: "ENOSPC", AvailableBytes: &much}); err != nil {
+	if err := disk.Set(diskfault.Faults{WriteError: "ENOSPC", AvailableBytes: &much}); err != nil {
 		t.Fatal(err)
 	}
 	cluster.AwaitSpace(t.Context(), config)

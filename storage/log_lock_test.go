@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"vertebra/lab/diskfault"
 	"vertebra/lab/labdisk"
 	"vertebra/storage"
 )
@@ -33,7 +34,7 @@ func TestBoundsWaitForASlowSync(t *testing.T) {
 				if err := log.Append(1, [][]byte{{1}, {2}}); err != nil {
 					t.Fatal(err)
 				}
-				if err := disk.Set(labdisk.Faults{FsyncDelay: labdisk.Duration(time.Second)}); err != nil {
+				if err := disk.Set(diskfault.Faults{FsyncDelay: diskfault.Duration(time.Second)}); err != nil {
 					t.Fatal(err)
 				}
 				written := make(chan error)

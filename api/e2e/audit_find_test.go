@@ -14,7 +14,7 @@ import (
 	"vertebra/api/server/apitest"
 	"vertebra/api/server/audit/archive"
 	"vertebra/api/server/edge"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
@@ -25,10 +25,10 @@ type busyCluster struct {
 	most int
 }
 
-func (c busyCluster) Search(ctx context.Context, q *index.Query, f cluster.Freshness) (edge.SearchResult, error) {
+func (c busyCluster) Search(ctx context.Context, q *index.Query, f base.Freshness) (edge.SearchResult, error) {
 	found, err := c.Cluster.Search(ctx, q, f)
 	if len(found.Matches) > c.most {
-		return edge.SearchResult{}, cluster.ErrTooBroad
+		return edge.SearchResult{}, base.ErrTooBroad
 	}
 	return found, err
 }

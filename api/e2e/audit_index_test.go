@@ -19,7 +19,7 @@ import (
 	"vertebra/api/server/apitest"
 	"vertebra/api/server/audit"
 	"vertebra/api/server/audit/archive"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
@@ -125,7 +125,7 @@ func TestIndexOfAccesses(t *testing.T) {
 			if t.Failed() {
 				return
 			}
-			view, _ := over.View(t.Context(), "audit/0", cluster.Freshness{})
+			view, _ := over.View(t.Context(), "audit/0", base.Freshness{})
 			rec, found, err := view.Get(audit.IndexKey("audit/0"))
 			index, failed := audit.DecodePeopleIndex(rec)
 			if err != nil || failed != nil || !found || index.Through == 0 || len(index.Runs) > 20 || !slices.ContainsFunc(index.Runs, func(r audit.Run) bool { return r.Level > 1 }) {
@@ -282,7 +282,7 @@ func TestIndexOfManyRuns(t *testing.T) {
 		for indexStep(t, over, false) {
 		}
 	}
-	view, _ := over.View(t.Context(), "audit/0", cluster.Freshness{})
+	view, _ := over.View(t.Context(), "audit/0", base.Freshness{})
 	rec, _, err := view.Get(audit.IndexKey("audit/0"))
 	index, failed := audit.DecodePeopleIndex(rec)
 	if behind := over.Time.Sub(time.Unix(index.Through, 0)); err != nil || failed != nil || len(index.Runs) <= smallSteps.Runs || behind > 40*24*time.Hour {

@@ -18,7 +18,7 @@ import (
 	"vertebra/api/framework/txn"
 	"vertebra/api/services/mailboxes"
 	messages "vertebra/api/services/mailboxes/operations"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/cluster/clustertest"
 	"vertebra/storage/record"
 )
@@ -39,7 +39,7 @@ func (s *spine) openMailboxes() {
 func (s *spine) failUpdates(failing record.Subject) {
 	s.intercept(func(subject record.Subject, decide func(context.Context) error) error {
 		if subject == failing {
-			return cluster.ErrUnavailable
+			return base.ErrUnavailable
 		}
 		return decide(context.Background())
 	})
@@ -199,12 +199,12 @@ func TestBatchTrace(t *testing.T) {
 			}
 			n := decisions.Add(1)
 			if n == 4 {
-				return cluster.ErrUnavailable
+				return base.ErrUnavailable
 			}
 			if err := decide(context.Background()); err != nil || n != 1 && n != 5 {
 				return err
 			}
-			return cluster.ErrOutcomeUnknown
+			return base.ErrOutcomeUnknown
 		})
 		s.sendTrace(traceFile(many(1600, ","+harold.number+",,,,,19440315")...))
 		reply, _ := s.traceReply()
@@ -233,7 +233,7 @@ func TestBatchTrace(t *testing.T) {
 		s.sendTrace(traceFile("r1,,KENWORTH,MEGAN,,2,19871021"))
 		s.traceReply()
 		s.await("the parts to go", func() bool {
-			view, err := s.View(t.Context(), "trace/CLINIC", cluster.Freshness{})
+			view, err := s.View(t.Context(), "trace/CLINIC", base.Freshness{})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -262,7 +262,7 @@ func TestAReplyInChunks(t *testing.T) {
 		exchange := messages.NewServer(s.env(), messages.Config{Inbox: func(string) (service.Inbox, bool) {
 			return service.Inbox{Workflows: []string{"SPINE_MPTPHASE4_TRACE", "SPINE_PDS_MESH_V1"}, Receive: receive}, true
 		}})
-		view, err := s.View(t.Context(), mailboxes.Subject("X26HC037"), cluster.Freshness{})
+		view, err := s.View(t.Context(), mailboxes.Subject("X26HC037"), base.Freshness{})
 		if err != nil {
 			t.Fatal(err)
 		}

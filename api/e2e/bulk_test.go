@@ -20,7 +20,7 @@ import (
 	"vertebra/api/framework/txn"
 	"vertebra/api/server/audit"
 	"vertebra/bench/people"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
@@ -253,7 +253,7 @@ func TestBulk(t *testing.T) {
 		s.intercept(func(subject record.Subject, decide func(context.Context) error) error {
 			err := decide(context.Background())
 			if string(subject) == citizenNumber(2) && !cut.Swap(true) {
-				return errors.Join(err, cluster.ErrOutcomeUnknown)
+				return errors.Join(err, base.ErrOutcomeUnknown)
 			}
 			return err
 		})

@@ -72,7 +72,7 @@ func (s *spine) awaitAudit(job string) (gjson.Result, map[string][]int) {
 	if err := validate.JSON(schema.R4, []byte(bundle.Raw)); err != nil {
 		s.t.Errorf("%v: %s", err, bundle.Raw)
 	}
-	tally, err := apitest.StoredTally(s.t.Context(), s.Node.Node, job)
+	tally, err := apitest.StoredTally(s.t.Context(), s.Node, job)
 	if err != nil {
 		s.t.Fatal(err)
 	}

@@ -98,7 +98,7 @@ func (r *bodyRig) collect() {
 			clustertest.RetryUntilLeader(r.t, func() (err error) {
 				replica := s.Serving()
 				if replica == nil {
-					return cluster.ErrUnavailable
+					return base.ErrUnavailable
 				}
 				command := record.Command{Kind: record.KindCollect, Floor: replica.Visible.Load()}
 				if _, err = s.Propose(r.t.Context(), command); err == nil {
@@ -117,7 +117,7 @@ func (r *bodyRig) verify() (compressed int) {
 		var got [][]byte
 		var plain bool
 		clustertest.RetryUntilLeader(r.t, func() error {
-			view, err := r.node.View(r.t.Context(), key.Subject, cluster.Freshness{})
+			view, err := r.node.View(r.t.Context(), key.Subject, base.Freshness{})
 			if err != nil {
 				return err
 			}

@@ -13,7 +13,7 @@ import (
 	"github.com/tidwall/sjson"
 
 	"vertebra/api/framework/txn"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/cluster/clustertest"
 	"vertebra/storage/record"
 )
@@ -109,7 +109,7 @@ func TestAbandonedCreateIsTakenOver(t *testing.T) {
 			if strings.HasPrefix(string(subject), "claim/") {
 				return decide(t.Context())
 			}
-			return cluster.ErrOutcomeUnknown
+			return base.ErrOutcomeUnknown
 		})
 		s.arrive(ann, "", id, 503)
 		s.intercept(nil)

@@ -16,7 +16,7 @@ import (
 
 	"vertebra/api/fhir/calendar"
 	"vertebra/api/framework/fact"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
@@ -318,12 +318,12 @@ func TestDeaths(t *testing.T) {
 						return decide(t.Context())
 					}
 					if made.Add(1) > int64(cut) {
-						return cluster.ErrUnavailable
+						return base.ErrUnavailable
 					}
 					if err := decide(t.Context()); err != nil || made.Load() < int64(cut) {
 						return err
 					}
-					return cluster.ErrOutcomeUnknown
+					return base.ErrOutcomeUnknown
 				})
 				s.expect(s.register(cut, update, died, d), 504)
 				s.intercept(nil)
@@ -339,7 +339,7 @@ func TestDeaths(t *testing.T) {
 			if string(subject) == winifred.number {
 				s.intercept(nil)
 				late = decide
-				return cluster.ErrOutcomeUnknown
+				return base.ErrOutcomeUnknown
 			}
 			return decide(t.Context())
 		})
@@ -391,7 +391,7 @@ func TestDeaths(t *testing.T) {
 
 // version returns a record's version, or 0 if it does not exist.
 func (s *spine) version(subject string, table record.Table) uint64 {
-	view, err := s.View(s.t.Context(), record.Subject(subject), cluster.Freshness{})
+	view, err := s.View(s.t.Context(), record.Subject(subject), base.Freshness{})
 	if err != nil {
 		s.t.Fatal(err)
 	}

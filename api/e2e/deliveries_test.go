@@ -18,8 +18,8 @@ import (
 	"vertebra/api/server/delivery"
 	"vertebra/api/services/events"
 	"vertebra/api/services/mailboxes"
-	"vertebra/cluster"
 	"vertebra/cluster/clustertest"
+	"vertebra/cluster/jobs/jobapi"
 	"vertebra/cluster/placement"
 	"vertebra/lab/testenv"
 	"vertebra/storage/record"
@@ -187,7 +187,7 @@ func (w *deliveryRig) deadSignals(target string) (ids []int) {
 		subject = events.HookSubject(w.hook)
 	}
 	err := w.store.View(w.t.Context(), subject, func(r record.Reader) error {
-		letters, err := txn.Table[cluster.Delivery]{ID: record.DeadLetters}.All(r, subject)
+		letters, err := txn.Table[jobapi.Delivery]{ID: record.DeadLetters}.All(r, subject)
 		for _, d := range letters {
 			n, _ := events.DecodeNotice(d.Body)
 			ids = append(ids, int(gjson.GetBytes(n.Body, "id").Int()))

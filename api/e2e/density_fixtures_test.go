@@ -9,7 +9,7 @@ import (
 	"vertebra/api/framework/alias"
 	"vertebra/api/server/backend"
 	"vertebra/api/services/mailboxes"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
@@ -18,7 +18,7 @@ import (
 // template returns writes that reproduce a subject's records in the given tables, without their timers.
 func (s *spine) template(subject string, tables ...record.Table) (writes []record.Write) {
 	s.t.Helper()
-	view, err := s.Node.Node.View(s.t.Context(), record.Subject(subject), cluster.Freshness{})
+	view, err := s.Node.Node.View(s.t.Context(), record.Subject(subject), base.Freshness{})
 	if err != nil {
 		s.t.Fatal(err)
 	}

@@ -11,13 +11,13 @@ import (
 	"vertebra/api/services/pointers"
 	"vertebra/api/services/prescriptions/message"
 	"vertebra/api/services/referrals"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
 // exported returns the patient's lines in an identifiable export, and checks that every service contributes.
 func (w *disclosureRig) exported() (lines string) {
-	view, err := w.cluster.View(w.Context(), record.Subject(w.number), cluster.Freshness{})
+	view, err := w.cluster.View(w.Context(), record.Subject(w.number), base.Freshness{})
 	if err != nil {
 		w.Fatal(err)
 	}

@@ -10,7 +10,8 @@ import (
 	"vertebra/api"
 	"vertebra/api/services/events"
 	"vertebra/api/services/mailboxes"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
+	"vertebra/cluster/jobs/jobapi"
 	"vertebra/storage/record"
 )
 
@@ -142,7 +143,7 @@ func (w *disclosureRig) deliver() string {
 			return carried.String()
 		}
 		e := all[w.delivered]
-		v, err := w.cluster.View(w.Context(), e.Subject, cluster.Freshness{})
+		v, err := w.cluster.View(w.Context(), e.Subject, base.Freshness{})
 		if err != nil {
 			w.Fatal(err)
 		}
@@ -165,12 +166,12 @@ func (w *disclosureRig) deliver() string {
 				}
 			}
 			carried.WriteString(withoutAddressedText(fmt.Sprintf("%s %s %s\n", e.Type, d.Body, body)))
-			w.letters = append(w.letters, cluster.DeadLetter{ID: fmt.Sprint(len(w.letters)), To: string(d.To), Kind: d.Kind, Event: e.EventID, Reason: cluster.ErrUndeliverable.Error()})
+			w.letters = append(w.letters, jobapi.DeadLetter{ID: fmt.Sprint(len(w.letters)), To: string(d.To), Kind: d.Kind, Event: e.EventID, Reason: jobapi.ErrUndeliverable.Error()})
 			if n.Parts != nil {
 				err = w.edge.Deliverer.Fetch(w.Context(), n)
 			} else {
 				_, err = w.cluster.Update(w.Context(), d.To, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-					return w.outbox.Deliver(v, d.To, []cluster.Delivery{d}, w.cluster.Time)
+					return w.outbox.Deliver(v, d.To, []jobapi.Delivery{d}, w.cluster.Time)
 				})
 			}
 			if err != nil {

@@ -13,7 +13,8 @@ import (
 	"vertebra/api/server/apitest"
 	"vertebra/api/server/backend"
 	"vertebra/api/services/events"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
+	"vertebra/cluster/jobs/jobapi"
 	"vertebra/storage/record"
 )
 
@@ -117,7 +118,7 @@ func (walkingCluster) Moment(context.Context) (record.Moment, error) { return re
 func (c walkingCluster) ViewSnapshot(
 	ctx context.Context, _ record.Moment, subject record.Subject, look func(record.Reader) error,
 ) error {
-	return backend.ViewFunc(c, cluster.Freshness{})(ctx, subject, look)
+	return backend.ViewFunc(c, base.Freshness{})(ctx, subject, look)
 }
 
 func (c walkingCluster) Walk(
@@ -196,13 +197,13 @@ func (p deadLetterCluster) Outbox() backend.Outbox { return p }
 
 func (deadLetterCluster) Discard(context.Context, string) error { return nil }
 
-func (p deadLetterCluster) DeadLetters(context.Context, int) ([]cluster.DeadLetter, error) {
+func (p deadLetterCluster) DeadLetters(context.Context, int) ([]jobapi.DeadLetter, error) {
 	return p.w.letters, nil
 }
 
 func (deadLetterCluster) Resend(context.Context, string) error { return nil }
 
-func (deadLetterCluster) RecentEvents(context.Context, record.Subject) ([]cluster.RecentEvent, error) {
+func (deadLetterCluster) RecentEvents(context.Context, record.Subject) ([]jobapi.RecentEvent, error) {
 	return nil, nil
 }
 
@@ -210,6 +211,6 @@ func (deadLetterCluster) Replay(context.Context, record.Subject, time.Time) (int
 	return 1, nil
 }
 
-func (deadLetterCluster) ReplayPart(context.Context, record.Subject, time.Time, cluster.EventID) (int, *cluster.EventID, error) {
+func (deadLetterCluster) ReplayPart(context.Context, record.Subject, time.Time, jobapi.EventID) (int, *jobapi.EventID, error) {
 	return 1, nil, nil
 }

@@ -38,7 +38,8 @@ import (
 	"vertebra/api/server/audit/archive"
 	"vertebra/api/server/delivery"
 	"vertebra/api/services/mailboxes"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
+	"vertebra/cluster/jobs/jobapi"
 	"vertebra/lab/testenv"
 	"vertebra/storage/record"
 )
@@ -177,12 +178,12 @@ type disclosureRig struct {
 	asking    map[string]func(*disclosureRig) disclosureRequest
 
 	mu     sync.Mutex
-	events []cluster.Event
+	events []jobapi.Event
 
 	// delivered counts the events that the outbox has processed. letters holds its deliveries, and given the IDs of the
 	// resulting mailbox messages.
 	delivered int
-	letters   []cluster.DeadLetter
+	letters   []jobapi.DeadLetter
 	given     []string
 }
 
@@ -281,7 +282,7 @@ func (w *disclosureRig) applied(m record.Mutation) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for i, e := range m.Events {
-		w.events = append(w.events, cluster.Event{Event: e, EventID: cluster.EventID{Shard: 1, Index: w.cluster.Writes(), Ordinal: i}, Time: w.cluster.Time.UnixMicro()})
+		w.events = append(w.events, jobapi.Event{Event: e, EventID: jobapi.EventID{Shard: 1, Index: w.cluster.Writes(), Ordinal: i}, Time: w.cluster.Time.UnixMicro()})
 	}
 	for _, write := range m.Writes {
 		if follower := w.outbox.Followers()[write.Key.Table]; follower != nil && len(write.Key.Subject) != 10 {
@@ -487,7 +488,7 @@ func (w *disclosureRig) idIn(operation, before, behind string) string {
 
 // version returns the patient's version, for If-Match.
 func (w *disclosureRig) version() string {
-	v, err := w.cluster.View(w.Context(), record.Subject(w.number), cluster.Freshness{})
+	v, err := w.cluster.View(w.Context(), record.Subject(w.number), base.Freshness{})
 	if err != nil {
 		w.Fatal(err)
 	}

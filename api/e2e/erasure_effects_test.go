@@ -17,6 +17,7 @@ import (
 	"vertebra/cluster"
 	"vertebra/cluster/backup"
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/base"
 	"vertebra/cluster/clustertest"
 	"vertebra/cluster/recovery"
 	"vertebra/storage/record"
@@ -190,7 +191,7 @@ func TestARestoredShardServesNoErasedPerson(t *testing.T) {
 		})
 		clustertest.NoError(t, err)
 
-		w.intercept(func(record.Subject, func(context.Context) error) error { return cluster.ErrUnavailable })
+		w.intercept(func(record.Subject, func(context.Context) error) error { return base.ErrUnavailable })
 		w.restart(t, host)
 		clustertest.Until(t, "the shard is back", func() bool { return w.readPatient(person.number).Code < 500 })
 		w.expect(w.readPatient(person.number), 404)

@@ -16,6 +16,7 @@ import (
 	"vertebra/cluster"
 	"vertebra/cluster/backup"
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/base"
 	"vertebra/cluster/clustertest"
 	"vertebra/cluster/recovery"
 	"vertebra/storage/record"
@@ -250,9 +251,9 @@ func (w *erasureRig) chooseLostNode() (host, lost *spine, patient func(onLost bo
 // restoreShardsOf removes a node, closes host, and restores the shards of the first into the directory of the second.
 func (w *erasureRig) restoreShardsOf(
 	t *testing.T, lost, host *spine, location string,
-) (archive.Moment, []cluster.ShardID) {
+) (archive.Moment, []base.ShardID) {
 	gone, was := clustertest.LocalShards(lost.Node.Node), host.Config()
-	gone = slices.DeleteFunc(gone, func(id cluster.ShardID) bool {
+	gone = slices.DeleteFunc(gone, func(id base.ShardID) bool {
 		return lost.Table().ShardByID(id).LocalLeader() == nil
 	})
 	_ = lost.Close()

@@ -22,6 +22,7 @@ import (
 	"vertebra/cluster"
 	"vertebra/cluster/backup"
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/base"
 	"vertebra/cluster/clustertest"
 	"vertebra/index"
 	"vertebra/storage/record"
@@ -68,7 +69,7 @@ func TestErasure(t *testing.T) {
 		budget.Store(7)
 		w.intercept(func(_ record.Subject, decide func(context.Context) error) error {
 			if budget.Add(-1) < 0 {
-				return cluster.ErrUnavailable
+				return base.ErrUnavailable
 			}
 			return decide(t.Context())
 		})
@@ -257,7 +258,7 @@ func TestRestoreErasesAgain(t *testing.T) {
 			return openSpine(t, services, node, func(s *spine) {
 				s.around = func(_ record.Subject, decide func(context.Context) error) error {
 					if paused.Load() {
-						return cluster.ErrUnavailable
+						return base.ErrUnavailable
 					}
 					return decide(t.Context())
 				}

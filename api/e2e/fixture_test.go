@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"vertebra/api"
+	"vertebra/api/adapter"
 	"vertebra/api/framework/access"
 	"vertebra/api/server/backend"
 	"vertebra/cluster"
@@ -118,7 +119,7 @@ func newSpines(t *testing.T, count int, changes ...func(*cluster.Config)) (spine
 
 // spineOn wraps a node that has started. It has no edge until serve is called.
 func spineOn(t testing.TB, node *cluster.Node) *spine {
-	return &spine{Node: backend.Node{Node: node}, t: t, metrics: prometheus.NewRegistry(), callers: map[string]access.Caller{}}
+	return &spine{Node: adapter.Node{Node: node}, t: t, metrics: prometheus.NewRegistry(), callers: map[string]access.Caller{}}
 }
 
 // openSpine opens the services of a node that has started. The changes apply before any task runs.

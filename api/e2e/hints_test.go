@@ -72,7 +72,7 @@ func (r *hintRig) countPrefetched(reader record.Reader) {
 	}
 }
 
-func (r *hintRig) View(ctx context.Context, subject record.Subject, f cluster.Freshness) (backend.View, error) {
+func (r *hintRig) View(ctx context.Context, subject record.Subject, f base.Freshness) (backend.View, error) {
 	view, err := r.Node.View(r.traced(ctx), subject, f)
 	r.countPrefetched(view)
 	return view, err

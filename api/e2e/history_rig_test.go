@@ -156,7 +156,7 @@ func sampled(ctx context.Context) context.Context {
 	}))
 }
 
-func (r *historyRig) View(ctx context.Context, subject record.Subject, f cluster.Freshness) (backend.View, error) {
+func (r *historyRig) View(ctx context.Context, subject record.Subject, f base.Freshness) (backend.View, error) {
 	view, err := r.Node.Node.View(sampled(ctx), subject, f)
 	if err != nil {
 		return nil, err

@@ -13,7 +13,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"vertebra/api/framework/fact"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/cluster/clustertest"
 	"vertebra/storage/record"
 )
@@ -124,7 +124,7 @@ func TestInterruptedIdentityOperationsCompleteOnce(t *testing.T) {
 					case n == last:
 						_ = decide(t.Context())
 					}
-					return cluster.ErrOutcomeUnknown
+					return base.ErrOutcomeUnknown
 				})
 				first := send()
 				s.intercept(nil)
@@ -159,7 +159,7 @@ func TestAStalledMergeCannotUndoALaterUnmerge(t *testing.T) {
 			s.intercept(func(_ record.Subject, decide func(context.Context) error) error {
 				if int(count.Add(1)) == stall {
 					stalled <- decide
-					return cluster.ErrOutcomeUnknown
+					return base.ErrOutcomeUnknown
 				}
 				return decide(t.Context())
 			})
@@ -192,7 +192,7 @@ func TestAMergeDoesNotInterleaveWithOtherChanges(t *testing.T) {
 				var count atomic.Int64
 				s.intercept(func(_ record.Subject, decide func(context.Context) error) error {
 					if !bytes.Contains(debug.Stack(), []byte("identity.(*server).change")) {
-						return cluster.ErrUnavailable // a task, which would make the order depend on timing
+						return base.ErrUnavailable // a task, which would make the order depend on timing
 					}
 					if int(count.Add(1)) == at {
 						other()

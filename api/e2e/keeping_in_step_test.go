@@ -16,6 +16,7 @@ import (
 	"vertebra/api/framework/access"
 	"vertebra/api/services/mailboxes"
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/cluster/clustertest"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/versions"
@@ -231,7 +232,7 @@ func TestDeletedListHasNoMembers(t *testing.T) {
 		s.expect(s.admin("DELETE", "applications?apiKey="+url.QueryEscape(caller.Application)), 200)
 		f.list("GET", "ward", a.number, 404)
 		other.list("PUT", "clinic", a.number, 204)
-		view, err := s.View(t.Context(), record.Subject(a.number), cluster.Freshness{})
+		view, err := s.View(t.Context(), record.Subject(a.number), base.Freshness{})
 		clustertest.NoError(t, err)
 		defer view.Close()
 		stored := 0

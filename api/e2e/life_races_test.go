@@ -17,7 +17,7 @@ import (
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/api/server/backend"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/cluster/clustertest"
 	"vertebra/storage/record"
 )
@@ -192,8 +192,8 @@ func TestAReferralThatOvertakesTheDeletionOfItsServiceCanBeEnded(t *testing.T) {
 // onViewKey is the context key of a function that receives the subject and the freshness of each view of a request.
 type onViewKey struct{}
 
-func (s *spine) View(ctx context.Context, subject record.Subject, f cluster.Freshness) (backend.View, error) {
-	if onView, ok := ctx.Value(onViewKey{}).(func(record.Subject, cluster.Freshness)); ok {
+func (s *spine) View(ctx context.Context, subject record.Subject, f base.Freshness) (backend.View, error) {
+	if onView, ok := ctx.Value(onViewKey{}).(func(record.Subject, base.Freshness)); ok {
 		onView(subject, f)
 	}
 	return s.Node.View(ctx, subject, f)
@@ -210,9 +210,9 @@ func TestRequestsReadEveryNumberLinearizably(t *testing.T) {
 		handler := w.handler
 		var views atomic.Int64
 		w.handler = http.HandlerFunc(func(resp http.ResponseWriter, req *http.Request) {
-			onView := func(subject record.Subject, f cluster.Freshness) {
+			onView := func(subject record.Subject, f base.Freshness) {
 				views.Add(1)
-				if _, isPatient := fhir.ParseNumber(string(subject)); isPatient && f.Level != (cluster.Freshness{}).Level {
+				if _, isPatient := fhir.ParseNumber(string(subject)); isPatient && f.Level != (base.Freshness{}).Level {
 					t.Errorf("%s %s reads with %+v", req.Method, req.URL.Path, f)
 				}
 			}

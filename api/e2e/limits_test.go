@@ -26,7 +26,7 @@ import (
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/api/server/edge"
 	"vertebra/api/services/demographics"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
@@ -181,14 +181,14 @@ func TestAge(t *testing.T) {
 	r := newRig(t, edge.Limits{})
 	r.load(t, "testdata/people.ndjson")
 	r.cluster.Stale = 1200 * time.Millisecond
-	base := r.serve(t).URL
-	position := cluster.Position{}.With(cluster.LogPosition{Shard: 1, Index: 1}).String()
+	origin := r.serve(t).URL
+	position := base.Position{}.With(base.LogPosition{Shard: 1, Index: 1}).String()
 	for _, c := range []struct{ control, position, age string }{
 		{"", "", ""}, {"no-cache", "", ""}, {"max-age=0", "", ""}, {"max-age=5", "", "2"}, {"", position, ""}, {"no-cache", position, ""},
 		{"max-age=5, no-cache", "", ""}, {"max-age=x", "", ""}, {"private, max-age=5", position, "2"},
 		{"max-age=1", "", "0"}, {"max-age=1, max-age=5", "", "0"}, {"max-age=5, max-age=1", "", "0"}, // read from the leader
 	} {
-		_, header, _ := ask(t, base, http.MethodGet, "/Patient/9000000009", "", "Cache-Control", c.control, "Vertebra-Position", c.position)
+		_, header, _ := ask(t, origin, http.MethodGet, "/Patient/9000000009", "", "Cache-Control", c.control, "Vertebra-Position", c.position)
 		if got := header.Get("Age"); got != c.age || header.Get("Vertebra-Position") == "" {
 			t.Errorf("%+v: Age %q", c, got)
 		}
@@ -274,7 +274,7 @@ func TestCreateResumes(t *testing.T) {
 		calls := 0
 		r.cluster.Applied = func(record.Mutation) error {
 			if calls++; calls == cut {
-				return cluster.ErrOutcomeUnknown // applied, but the response is lost
+				return base.ErrOutcomeUnknown // applied, but the response is lost
 			}
 			return nil
 		}
@@ -311,7 +311,7 @@ func TestLateCreate(t *testing.T) {
 			return nil
 		}
 		if decides++; decides == 2 { // the first is the claim
-			return cluster.ErrOutcomeUnknown
+			return base.ErrOutcomeUnknown
 		}
 		return nil
 	}

@@ -27,7 +27,7 @@ import (
 	"vertebra/api/server/apitest"
 	"vertebra/api/server/quota"
 	"vertebra/api/server/tokens"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
@@ -187,7 +187,7 @@ func (r *parityRig) patientsFor(o locatorOperation) []parityPatient {
 }
 
 func (r *parityRig) versionOf(p parityPatient) uint64 {
-	view, err := r.cluster.View(r.Context(), record.Subject(p.survivor), cluster.Freshness{})
+	view, err := r.cluster.View(r.Context(), record.Subject(p.survivor), base.Freshness{})
 	if err != nil {
 		r.Fatal(err)
 	}

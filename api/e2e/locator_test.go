@@ -12,7 +12,7 @@ import (
 
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/api/server/edge"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
@@ -102,7 +102,7 @@ func TestARepeatedLoadKeepsALaterPatch(t *testing.T) {
 				return nil
 			}
 			run(patch(number, 1, "60E0B220-8136-4CA5-AE46-1D97EF59D068", "female"))
-			return cluster.ErrOutcomeUnknown
+			return base.ErrOutcomeUnknown
 		}
 		load := []*vertebrav1.Operation{put(number, "Smith")}
 		if !batched { // several operations on one patient run singly
@@ -123,7 +123,7 @@ func TestALoadOutlivesItsLeader(t *testing.T) {
 	var decisions atomic.Int32
 	r.cluster.Applied = func(record.Mutation) error {
 		if decisions.Add(1) == 2 {
-			return cluster.ErrOutcomeUnknown
+			return base.ErrOutcomeUnknown
 		}
 		return nil
 	}

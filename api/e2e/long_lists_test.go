@@ -13,6 +13,7 @@ import (
 	"vertebra/api/framework/txn"
 	"vertebra/api/server/backend"
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/cluster/clustertest"
 	"vertebra/index"
 	"vertebra/lab/testenv"
@@ -34,7 +35,7 @@ func newListServer(t *testing.T, n *cluster.Node, withoutTallies bool) *listServ
 	return s
 }
 
-func (s *listServer) Search(ctx context.Context, q *index.Query, f cluster.Freshness) (backend.SearchResult, error) {
+func (s *listServer) Search(ctx context.Context, q *index.Query, f base.Freshness) (backend.SearchResult, error) {
 	if s.withoutTallies && q.Tally != nil {
 		var result backend.SearchResult
 		result.TooMany = true

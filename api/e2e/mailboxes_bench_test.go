@@ -5,10 +5,11 @@ import (
 	"testing"
 
 	"vertebra/api"
+	"vertebra/api/adapter"
 	"vertebra/api/framework/txn"
-	"vertebra/api/server/edge"
 	"vertebra/api/services/mailboxes"
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
@@ -24,7 +25,7 @@ func BenchmarkInbox(b *testing.B) {
 	if err := node.Ready(b.Context()); err != nil {
 		b.Fatal(err)
 	}
-	over := edge.NodeCluster{Node: node}
+	over := adapter.Node{Node: node}
 	deliver := func(first, count int, workflow string) {
 		drafts := make([]mailboxes.Draft, count)
 		for i := range drafts {
@@ -45,7 +46,7 @@ func BenchmarkInbox(b *testing.B) {
 		if err != nil {
 			b.Fatal(err)
 		}
-		view, err := over.View(b.Context(), mailboxes.Subject("B"), cluster.Freshness{})
+		view, err := over.View(b.Context(), mailboxes.Subject("B"), base.Freshness{})
 		if err != nil {
 			b.Fatal(err)
 		}
@@ -100,7 +101,7 @@ func BenchmarkInbox(b *testing.B) {
 // benchInbox is a mailbox B on a node on disk.
 type benchInbox struct {
 	*testing.B
-	over edge.NodeCluster
+	over adapter.Node
 }
 
 // openInbox creates an inbox with the given number of messages.
@@ -113,7 +114,7 @@ func openInbox(b *testing.B, messages int) benchInbox {
 	if err := node.Ready(b.Context()); err != nil {
 		b.Fatal(err)
 	}
-	box := benchInbox{b, edge.NodeCluster{Node: node}}
+	box := benchInbox{b, adapter.Node{Node: node}}
 	box.each(0, messages, func(v record.Reader, i int) (record.Mutation, error) {
 		m := mailboxes.Message{ID: box.id(i), From: "A", To: "B", Workflow: "WF"}
 		return txn.Run(v, mailboxes.Subject("B"), func(tx *txn.Tx) error {
@@ -158,7 +159,7 @@ func (b benchInbox) list(tallies *mailboxes.CountCache) (page mailboxes.Page, co
 	if err != nil {
 		b.Fatal(err)
 	}
-	view, err := b.over.View(b.Context(), mailboxes.Subject("B"), cluster.Freshness{})
+	view, err := b.over.View(b.Context(), mailboxes.Subject("B"), base.Freshness{})
 	if err != nil {
 		b.Fatal(err)
 	}

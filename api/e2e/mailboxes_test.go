@@ -23,7 +23,7 @@ import (
 	"vertebra/api/framework/txn"
 	"vertebra/api/server/apitest"
 	"vertebra/api/services/mailboxes"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
@@ -256,7 +256,7 @@ func TestMailboxRetriesWithoutLeader(t *testing.T) {
 	x.cluster.Applied = func(m record.Mutation) error {
 		if len(m.Writes) > 0 && m.Writes[0].Key.Table == record.MessagePieces && failures < 3 {
 			failures++
-			return cluster.ErrOutcomeUnknown
+			return base.ErrOutcomeUnknown
 		}
 		return nil
 	}
@@ -289,7 +289,7 @@ func TestMailboxNonceOutcomeLost(t *testing.T) {
 			return nil
 		}
 		losses++
-		return cluster.ErrOutcomeUnknown
+		return base.ErrOutcomeUnknown
 	}
 	authorization := mailboxes.Sign(x.mailbox("A"), "n", "1", x.cluster.Time)
 	for i, want := range []int{200, 403} {

@@ -21,6 +21,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"vertebra/api/adapter"
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/people"
@@ -32,6 +33,7 @@ import (
 	"vertebra/api/server/edge"
 	"vertebra/api/services/demographics"
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/cluster/clustertest"
 	"vertebra/lab/testenv"
 	"vertebra/storage/record"
@@ -185,9 +187,9 @@ func TestSharingCountsForEveryNumber(t *testing.T) {
 func TestARetryLiftsNoNewerOptOut(t *testing.T) {
 	t.Parallel()
 	r, _ := mergingRig(t)
-	base, ids := r.serve(t).URL, map[string]string{}
+	origin, ids := r.serve(t).URL, map[string]string{}
 	send := func(method, path, body, request string) (int, string) {
-		status, _, resp := doURL(t, method, base+path, body, "Authorization", "Bearer user:ndop", "Content-Type", "application/fhir+json", "X-Request-ID", request)
+		status, _, resp := doURL(t, method, origin+path, body, "Authorization", "Bearer user:ndop", "Content-Type", "application/fhir+json", "X-Request-ID", request)
 		return status, resp
 	}
 	for i, letter := range []string{"a", "b"} {
@@ -208,7 +210,7 @@ func TestARetryLiftsNoNewerOptOut(t *testing.T) {
 	r.cluster.Before = func(_ context.Context, name string) error {
 		if name == "Decide" {
 			if decisions++; decisions > 1 {
-				return cluster.ErrUnavailable
+				return base.ErrUnavailable
 			}
 		}
 		return nil
@@ -285,7 +287,7 @@ func TestMergeCutOff(t *testing.T) {
 		left := steps
 		r.cluster.Before = func(_ context.Context, name string) error {
 			if left--; name == "Decide" && left < 0 {
-				return cluster.ErrUnavailable
+				return base.ErrUnavailable
 			}
 			return nil
 		}
@@ -350,7 +352,7 @@ func TestMergesFormNoCycle(t *testing.T) {
 		for _, letter := range letters {
 			hops := 0
 			for at := fhir.Number(numberByLetter[letter]); at != ""; hops++ {
-				view, err := over.View(t.Context(), "", cluster.Freshness{})
+				view, err := over.View(t.Context(), "", base.Freshness{})
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -536,9 +538,9 @@ func TestOldMergesAreNoted(t *testing.T) {
 	clustertest.Simulate(t, func(t *testing.T) {
 		config := cluster.Config{NodeID: "n1", DataCentre: "dc1", Dir: t.TempDir(), CacheBytes: 8 << 20}
 		skipToTestDate(t)
-		start := func() edge.NodeCluster { return edge.NodeCluster{Node: clustertest.StartNode(t, config)} }
-		noted := func(over edge.NodeCluster, letter string) (letters string) {
-			view, err := over.View(t.Context(), record.Subject(numberByLetter[letter]), cluster.Freshness{})
+		start := func() adapter.Node { return adapter.Node{Node: clustertest.StartNode(t, config)} }
+		noted := func(over adapter.Node, letter string) (letters string) {
+			view, err := over.View(t.Context(), record.Subject(numberByLetter[letter]), base.Freshness{})
 			if err != nil {
 				t.Fatal(err)
 			}

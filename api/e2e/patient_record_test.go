@@ -21,7 +21,7 @@ import (
 
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/txn"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
@@ -264,7 +264,7 @@ func TestCardKeysRotate(t *testing.T) {
 	r.cluster.Applied = func(m record.Mutation) error {
 		if m.Repeatable {
 			r.cluster.Applied = nil
-			return cluster.ErrOutcomeUnknown // the next run finds that the key is gone
+			return base.ErrOutcomeUnknown // the next run finds that the key is gone
 		}
 		return nil
 	}

@@ -10,6 +10,7 @@ import (
 	"vertebra/api/framework/access"
 	"vertebra/api/services/demographics"
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/cluster/clustertest"
 	"vertebra/cluster/versions"
 	"vertebra/index"
@@ -51,7 +52,7 @@ func TestPeopleOfEarlierBuildsAreFound(t *testing.T) {
 				t.Fatal(err)
 			}
 			query := search.Query()
-			resp, err := node.Search(t.Context(), &query, cluster.Freshness{})
+			resp, err := node.Search(t.Context(), &query, base.Freshness{})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -74,7 +75,7 @@ func TestPeopleOfEarlierBuildsAreFound(t *testing.T) {
 		node = clustertest.StartNode(t, config)
 		defer node.Close()
 		repaired := func() bool {
-			view, err := node.View(t.Context(), record.Subject(numberByLetter["c"]), cluster.Freshness{})
+			view, err := node.View(t.Context(), record.Subject(numberByLetter["c"]), base.Freshness{})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -23,7 +23,7 @@ import (
 	"vertebra/api/server/apitest"
 	"vertebra/api/server/edge"
 	"vertebra/api/services/pointers"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
@@ -158,7 +158,7 @@ type corruptCluster struct {
 	person record.Subject
 }
 
-func (d corruptCluster) View(ctx context.Context, subject record.Subject, f cluster.Freshness) (edge.View, error) {
+func (d corruptCluster) View(ctx context.Context, subject record.Subject, f base.Freshness) (edge.View, error) {
 	v, err := d.Cluster.View(ctx, subject, f)
 	return damagedView{v, d.person}, err
 }
@@ -314,7 +314,7 @@ func TestReadsRepair(t *testing.T) {
 // aliased reports whether the id has an alias.
 func (l *locator) aliased(t *testing.T, id pointers.ID) bool {
 	t.Helper()
-	view, err := l.cluster.View(t.Context(), pointers.AliasSubject(id), cluster.Freshness{})
+	view, err := l.cluster.View(t.Context(), pointers.AliasSubject(id), base.Freshness{})
 	if err != nil {
 		t.Fatal(err)
 	}

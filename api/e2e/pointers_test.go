@@ -17,7 +17,7 @@ import (
 	"vertebra/api"
 	"vertebra/api/framework/alias"
 	"vertebra/api/server/apitest"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
@@ -38,13 +38,13 @@ func newLocator(t *testing.T) *locator {
 		Time: testDate(),
 		Before: func(context.Context, string) error {
 			if broken(2) {
-				return cluster.ErrUnavailable
+				return base.ErrUnavailable
 			}
 			return nil
 		},
 		Applied: func(record.Mutation) error {
 			if broken(2) {
-				return cluster.ErrOutcomeUnknown // the mutation is still applied
+				return base.ErrOutcomeUnknown // the mutation is still applied
 			}
 			return nil
 		},
@@ -198,7 +198,7 @@ func TestOneIDAtTheSameMoment(t *testing.T) {
 // about reports whether the person has the pointer.
 func (l *locator) about(t *testing.T, person, id string) bool {
 	t.Helper()
-	view, err := l.cluster.View(context.Background(), record.Subject(person), cluster.Freshness{})
+	view, err := l.cluster.View(context.Background(), record.Subject(person), base.Freshness{})
 	if err != nil {
 		t.Fatal(err)
 	}

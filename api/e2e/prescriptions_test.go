@@ -17,7 +17,7 @@ import (
 	"vertebra/api/framework/alias"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/api/server/edge"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
@@ -152,7 +152,7 @@ func TestOrderRepeatsTheClaimOfItsID(t *testing.T) {
 				return nil
 			}
 			lost++
-			return cluster.ErrOutcomeUnknown
+			return base.ErrOutcomeUnknown
 		}
 		r.cluster.Applied = func(record.Mutation) error { return lose() }
 		r.cluster.Before = func(context.Context, string) error {
@@ -177,7 +177,7 @@ func TestRetryRecoversLostResponse(t *testing.T) {
 		calls := 0
 		r.cluster.Applied = func(record.Mutation) error {
 			if calls++; calls == cut {
-				return cluster.ErrOutcomeUnknown
+				return base.ErrOutcomeUnknown
 			}
 			return nil
 		}

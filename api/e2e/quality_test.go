@@ -14,7 +14,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/calendar"
 	"vertebra/api/framework/fact"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/cluster/clustertest"
 	"vertebra/storage/record"
 )
@@ -240,7 +240,7 @@ func (s *spine) stored(table record.Table, of ...details) (n int) {
 			i++
 		}
 		subject := record.Subject(fmt.Sprint("quality/", i))
-		view, err := s.View(s.t.Context(), subject, cluster.Freshness{})
+		view, err := s.View(s.t.Context(), subject, base.Freshness{})
 		if err != nil {
 			s.t.Fatal(err)
 		}

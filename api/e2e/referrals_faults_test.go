@@ -14,7 +14,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/tidwall/gjson"
 
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/lab/testenv"
 	"vertebra/storage/record"
 )
@@ -66,7 +66,7 @@ func TestAHoldIsSettled(t *testing.T) {
 			case count == c.at && c.fate == "late":
 				late = apply
 			}
-			return cluster.ErrOutcomeUnknown
+			return base.ErrOutcomeUnknown
 		}
 		book := func(number string, headers ...string) personaResponse {
 			return r.as("X27", centre, "POST", "/Appointment", appointmentBody(number, slot), headers...)
@@ -213,7 +213,7 @@ func (r *barsRig) underFaults(seed uint64, client func(i int)) {
 			return nil
 		}
 		dead[ctx.Done()] = ctx.Done() != r.Context().Done() && (dead[ctx.Done()] || random.IntN(2) == 0)
-		return cluster.ErrOutcomeUnknown
+		return base.ErrOutcomeUnknown
 	}
 	var clients, timers sync.WaitGroup
 	for i := range *bookingClients {
@@ -271,7 +271,7 @@ func TestADeathEndsALongHistoryOfReferrals(t *testing.T) {
 		case 2:
 			apply()
 		}
-		return cluster.ErrOutcomeUnknown
+		return base.ErrOutcomeUnknown
 	}
 	for range total / 50 {
 		r.advance(time.Minute)

@@ -25,6 +25,8 @@ import (
 	"vertebra/api/server/edge"
 	"vertebra/api/services/events"
 	"vertebra/cluster"
+	"vertebra/cluster/base"
+	"vertebra/cluster/jobs/jobapi"
 	"vertebra/storage/record"
 )
 
@@ -245,7 +247,7 @@ func (r *barsRig) advance(d time.Duration) {
 	all := maps.Clone(r.stepped.due)
 	r.stepped.mu.Unlock()
 	for key, at := range all {
-		view, _ := r.cluster.View(r.Context(), key.Subject, cluster.Freshness{})
+		view, _ := r.cluster.View(r.Context(), key.Subject, base.Freshness{})
 		was, _, _ := view.Get(key)
 		r.stepped.mu.Lock()
 		still := r.stepped.due[key].Equal(at)
@@ -279,8 +281,8 @@ func (r *barsRig) mail() (notices []events.Notice, line string) {
 	var names []string
 	for ; r.matched < len(r.events); r.matched++ {
 		e := r.events[r.matched]
-		view, _ := r.cluster.View(r.Context(), e.Subject, cluster.Freshness{})
-		deliveries, err := r.node.Outbox.Match(view, cluster.Event{Event: e, EventID: cluster.EventID{Shard: 1, Index: uint64(r.matched)}})
+		view, _ := r.cluster.View(r.Context(), e.Subject, base.Freshness{})
+		deliveries, err := r.node.Outbox.Match(view, jobapi.Event{Event: e, EventID: jobapi.EventID{Shard: 1, Index: uint64(r.matched)}})
 		if err != nil {
 			r.Fatal(err)
 		}

@@ -13,7 +13,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/tidwall/gjson"
 
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
@@ -146,7 +146,7 @@ func TestReferralLife(t *testing.T) {
 	// After eight years, the ended referral has been deleted.
 	r.advance(8 * 366 * 24 * time.Hour)
 	r.as("X26", centre, "GET", search, "").is(200, "entry.#.resource.id", `["`+again+`"]`)
-	view, _ := r.cluster.View(t.Context(), self, cluster.Freshness{})
+	view, _ := r.cluster.View(t.Context(), self, base.Freshness{})
 	for table, want := range map[record.Table]int{record.ReferralContents: 1, record.ReferralMessages: 1, record.CareContacts: 0} {
 		for range view.Scan(self, table) {
 			want--
@@ -185,7 +185,7 @@ func TestLargeReferralMessagesAreKeptInParts(t *testing.T) {
 	id := r.as("X27", centre, "GET", "/ServiceRequest?patient:identifier="+self, "").get("entry.0.resource.id")
 	r.send(referralMessage(self, updating(id, "revoked", msgFocus+"meta.lastUpdated", `"2020-01-01T00:00:00Z"`, msgFocus+"note", `[{"text":"`+attachment[:100<<10]+`"}]`)...)).is(409)
 	for _, want := range []int{6, 5} {
-		view, _ := r.cluster.View(t.Context(), self, cluster.Freshness{})
+		view, _ := r.cluster.View(t.Context(), self, base.Freshness{})
 		for range view.Scan(self, record.ReferralMessages) {
 			want--
 		}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"vertebra/api/adapter"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/txn"
@@ -22,6 +23,7 @@ import (
 	"vertebra/api/server/edge"
 	"vertebra/api/services/demographics"
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/cluster/clustertest"
 	"vertebra/lab/testenv"
 	"vertebra/storage/record"
@@ -155,7 +157,7 @@ func TestMergesKeepRestrictions(t *testing.T) {
 		if refused { // a merge rejected as a cycle has already restricted its chain
 			continue
 		}
-		view, err := over.View(t.Context(), "", cluster.Freshness{})
+		view, err := over.View(t.Context(), "", base.Freshness{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -239,9 +241,9 @@ func TestOldMergesRestrict(t *testing.T) {
 	clustertest.Simulate(t, func(t *testing.T) {
 		config := cluster.Config{NodeID: "n1", DataCentre: "dc1", Dir: t.TempDir(), CacheBytes: 8 << 20}
 		skipToTestDate(t)
-		start := func() edge.NodeCluster { return edge.NodeCluster{Node: clustertest.StartNode(t, config)} }
-		security := func(over edge.NodeCluster, letter string) people.Security {
-			view, err := over.View(t.Context(), record.Subject(numberByLetter[letter]), cluster.Freshness{})
+		start := func() adapter.Node { return adapter.Node{Node: clustertest.StartNode(t, config)} }
+		security := func(over adapter.Node, letter string) people.Security {
+			view, err := over.View(t.Context(), record.Subject(numberByLetter[letter]), base.Freshness{})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -9,7 +9,7 @@ import (
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/matching"
 	"vertebra/api/services/demographics"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/cluster/clustertest"
 	"vertebra/cluster/shard/candidates"
 	"vertebra/index"
@@ -24,7 +24,7 @@ func (s *spine) searchCountingChecks(q index.Query) (scores map[string]float64, 
 		checks++
 		return check(d)
 	}
-	found, err := s.Search(s.t.Context(), &q, cluster.Freshness{})
+	found, err := s.Search(s.t.Context(), &q, base.Freshness{})
 	if err != nil {
 		s.t.Fatal(err)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/google/uuid"
 
 	"vertebra/api"
+	"vertebra/api/adapter"
 	"vertebra/api/fhir/schema"
 	"vertebra/api/fhir/validate"
 	"vertebra/api/framework/directory"
@@ -19,6 +20,7 @@ import (
 	"vertebra/api/server/backend"
 	"vertebra/api/server/edge"
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/cluster/clustertest"
 	"vertebra/cluster/versions"
 	"vertebra/storage/record"
@@ -166,7 +168,7 @@ func TestServiceDirectoryFindsWhatEarlierReleasesStored(t *testing.T) {
 	clustertest.Simulate(t, func(t *testing.T) {
 		skipToTestDate(t)
 		config, services := cluster.Config{NodeID: "n1", Dir: t.TempDir(), Shards: 1}, api.NewNode()
-		earlier := backend.Node{Node: clustertest.StartNode(t, services.ConfigureSearch(config))}
+		earlier := adapter.Node{Node: clustertest.StartNode(t, services.ConfigureSearch(config))}
 		storeServices(t, earlier, map[string]string{"1": dentistBody("X26", "1", 53, -1)})
 		earlier.Close()
 
@@ -189,9 +191,9 @@ type laggingCluster struct {
 	table record.Table
 }
 
-func (c laggingCluster) View(ctx context.Context, subject record.Subject, f cluster.Freshness) (backend.View, error) {
+func (c laggingCluster) View(ctx context.Context, subject record.Subject, f base.Freshness) (backend.View, error) {
 	if slices.Contains(f.Tables, c.table) {
-		return nil, cluster.ErrUnavailable
+		return nil, base.ErrUnavailable
 	}
 	return c.Cluster.View(ctx, subject, f)
 }

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"vertebra/api/services/mailboxes"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/cluster/clustertest"
 	"vertebra/storage/record"
 )
@@ -19,8 +19,8 @@ func TestOnlyAnUnknownMailboxCostsASubscriberARoundTrip(t *testing.T) {
 		handler := s.handler
 		for mailbox, unknown := range map[string]bool{"B86016A": false, "B86016B": true} {
 			confirmed := false
-			onView := func(subject record.Subject, f cluster.Freshness) {
-				if subject == mailboxes.RegistrySubject(mailbox) && f.Level == cluster.Linearizable {
+			onView := func(subject record.Subject, f base.Freshness) {
+				if subject == mailboxes.RegistrySubject(mailbox) && f.Level == base.Linearizable {
 					confirmed = true
 				}
 			}

@@ -17,6 +17,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"vertebra/api"
+	"vertebra/api/adapter"
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/service"
@@ -35,7 +36,7 @@ import (
 // spine is a complete on-disk node with several shards, timers and services. It implements the cluster, token store and
 // audit log interfaces so that tests can intercept them.
 type spine struct {
-	backend.Node
+	adapter.Node
 	t       testing.TB
 	edge    *api.Edge
 	handler http.Handler

@@ -15,7 +15,7 @@ import (
 
 	"vertebra/api/framework/txn"
 	"vertebra/api/services/mailboxes"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
@@ -50,7 +50,7 @@ func (s *spine) submissionReport(localID string) (text string) {
 
 // activities returns the identifiers of a patient's submitted resources.
 func (s *spine) activities(number string) (ids []string) {
-	view, err := s.View(s.t.Context(), record.Subject(number), cluster.Freshness{})
+	view, err := s.View(s.t.Context(), record.Subject(number), base.Freshness{})
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -145,12 +145,12 @@ func TestSubmissions(t *testing.T) {
 			}
 			n := saves.Add(1)
 			if n == 3 {
-				return cluster.ErrUnavailable
+				return base.ErrUnavailable
 			}
 			if err := decide(context.Background()); err != nil || n != 4 {
 				return err
 			}
-			return cluster.ErrOutcomeUnknown
+			return base.ErrOutcomeUnknown
 		})
 		var file string
 		var ids []string
@@ -203,7 +203,7 @@ func TestSubmissions(t *testing.T) {
 		s.await("the last to expire", func() bool {
 			for part := range 64 {
 				subject := record.Subject(fmt.Sprint("activity/RR8/", part))
-				view, err := s.View(t.Context(), subject, cluster.Freshness{})
+				view, err := s.View(t.Context(), subject, base.Freshness{})
 				if err != nil {
 					t.Fatal(err)
 				}

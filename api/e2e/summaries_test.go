@@ -14,7 +14,7 @@ import (
 	"vertebra/api/framework/access"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/api/server/edge"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
@@ -249,9 +249,9 @@ func TestSummaryOutcomeUnknown(t *testing.T) {
 		status int
 		text   string
 	}{
-		{cluster.ErrOutcomeUnknown, 504, "Request processing timed out. Spine POST + polling GET has timed out"},
+		{base.ErrOutcomeUnknown, 504, "Request processing timed out. Spine POST + polling GET has timed out"},
 		{context.DeadlineExceeded, 504, "Request processing timed out. Spine POST + polling GET has timed out"},
-		{cluster.ErrUnavailable, 503, "The service is temporarily unavailable. Retry the request with the same X-Request-ID"},
+		{base.ErrUnavailable, 503, "The service is temporarily unavailable. Retry the request with the same X-Request-ID"},
 	} {
 		r.cluster.Before = func(context.Context, string) error { return c.err }
 		status, header, body := ask("POST", "/Bundle", summaryOf("9000000009", summaryID))
@@ -302,7 +302,7 @@ func TestSummaryAlert(t *testing.T) {
 	if status, _, text := ask("POST", "/AuditEvent", body, "NHSD-ASID", "200000000115"); status != 201 || text != "" {
 		t.Fatal(status, text)
 	}
-	view, err := r.cluster.View(t.Context(), "9000000009", cluster.Freshness{})
+	view, err := r.cluster.View(t.Context(), "9000000009", base.Freshness{})
 	if err != nil {
 		t.Fatal(err)
 	}

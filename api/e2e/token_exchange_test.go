@@ -19,7 +19,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"vertebra/api/framework/access"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 )
 
 // provider is a fake identity provider. Its keys can be published or configured directly.
@@ -230,7 +230,7 @@ func TestRefreshTriedAgain(t *testing.T) {
 				decisions++
 			}
 			if name == "Decide" && decisions == step {
-				return cluster.ErrUnavailable
+				return base.ErrUnavailable
 			}
 			return nil
 		}

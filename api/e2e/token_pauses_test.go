@@ -5,14 +5,14 @@ import (
 
 	"vertebra/api/server/apitest"
 	"vertebra/api/server/edge"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 )
 
 // The node's clock stands still in this test, so its caches and replica seem recent, as they do after a pause.
 func TestAPausedNodeHonoursNoEndedToken(t *testing.T) {
 	t.Parallel()
 	const patient = "9990000018"
-	for machine, mark := range map[string]cluster.PauseMark{
+	for machine, mark := range map[string]base.PauseMark{
 		"with an outside clock": {Watched: true},
 		"without one":           {Suspected: true},
 	} {

@@ -15,7 +15,7 @@ import (
 
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/api/server/edge"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 )
 
 const (
@@ -59,7 +59,7 @@ func TestSpans(t *testing.T) {
 		{"POST", "/Patient", newcomer, clientParent, nil, "server demographics/CreatePatient Unset http.response.status_code=201"},
 		{"GET", "/Patient/9000000000", "", clientParent, nil, "server demographics/ReadPatient Unset http.response.status_code=400 error.type=fhir.Issue"},
 		{"GET", "/Smith/9000000009", "", clientParent, nil, "server edge/refused Unset http.response.status_code=400 error.type=api.UnsupportedPathError"},
-		{"GET", "/Patient/9000000009", "", clientParent, cluster.ErrUnavailable, "server demographics/ReadPatient Error http.response.status_code=503 error.type=cluster.ErrUnavailable"},
+		{"GET", "/Patient/9000000009", "", clientParent, base.ErrUnavailable, "server demographics/ReadPatient Error http.response.status_code=503 error.type=cluster.ErrUnavailable"},
 		{"GET", "/Patient/9000000009", "", clientParent, fmt.Errorf("Smith 9000000009"), "server demographics/ReadPatient Error http.response.status_code=500 error.type=unknown vertebra.message_id="},
 		{"GET", "/Patient/9000000009", "", "", nil, "server demographics/ReadPatient Unset http.response.status_code=200"},
 		{"GET", "/Patient/9000000009", "", "00-Smith-9000000009-01", nil, "server demographics/ReadPatient Unset http.response.status_code=200"},

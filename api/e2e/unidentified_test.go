@@ -14,7 +14,7 @@ import (
 
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/people"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
@@ -33,7 +33,7 @@ func (r *barsRig) crashAt(n int, applied bool) (heal func() bool) {
 		} else if count == n && applied {
 			apply()
 		}
-		return cluster.ErrOutcomeUnknown
+		return base.ErrOutcomeUnknown
 	}
 	return func() bool {
 		r.stepped.fault = nil
@@ -89,7 +89,7 @@ func TestUnidentifiedReferral(t *testing.T) {
 	for _, id := range []string{id, other} {
 		r.as("X26", centre, "GET", "/ServiceRequest/"+id, "").is(404)
 		placeholder := record.Subject("referral/" + id)
-		view, _ := r.cluster.View(t.Context(), placeholder, cluster.Freshness{})
+		view, _ := r.cluster.View(t.Context(), placeholder, base.Freshness{})
 		for _, table := range []record.Table{record.Aliases, record.ReferralContents, record.ReferralMessages} {
 			for range view.Scan(placeholder, table) {
 				t.Errorf("table %d still has a record after the retention period", table)

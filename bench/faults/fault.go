@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"vertebra/lab/labdisk"
+	"vertebra/lab/diskfault"
 	"vertebra/lab/wan"
 )
 
@@ -206,12 +206,12 @@ func cut(b faultTarget, how wan.Cut, way string) fault {
 
 // badDisk returns a fault that makes a disk slow, hung or nearly full. The node must survive a full disk, and accept
 // writes again when space returns.
-func badDisk(b faultTarget, name string, faults labdisk.Faults) fault {
-	return &nodeFault{b, name, func(_ *Lab, n *Node) error { return n.SetDisk(faults) }, func(n *Node) error { return n.SetDisk(labdisk.Faults{}) }}
+func badDisk(b faultTarget, name string, faults diskfault.Faults) fault {
+	return &nodeFault{b, name, func(_ *Lab, n *Node) error { return n.SetDisk(faults) }, func(n *Node) error { return n.SetDisk(diskfault.Faults{}) }}
 }
 
 func slowDisk(b faultTarget, delay time.Duration) fault {
-	return badDisk(b, "slow disk", labdisk.Faults{FsyncDelay: labdisk.Duration(delay)})
+	return badDisk(b, "slow disk", diskfault.Faults{FsyncDelay: diskfault.Duration(delay)})
 }
 
 // fullDiskBytes is the free space of a full disk, too little for any store.
@@ -222,10 +222,10 @@ const fullDiskBytes = 1 << 20
 func brokenDisk(b faultTarget, writeError string) fault {
 	return &nodeFault{b, "broken disk", func(_ *Lab, n *Node) error {
 		n.allowExit()
-		return n.SetDisk(labdisk.Faults{WriteError: writeError})
+		return n.SetDisk(diskfault.Faults{WriteError: writeError})
 	}, func(n *Node) error {
 		n.Kill() // do not trust a process that survived a disk error
-		return errors.Join(n.SetDisk(labdisk.Faults{}), n.Start())
+		return errors.Join(n.SetDisk(diskfault.Faults{}), n.Start())
 	}}
 }
 

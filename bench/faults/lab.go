@@ -17,8 +17,8 @@ import (
 
 	"vertebra/bench/meter"
 	"vertebra/bench/prescribing"
+	"vertebra/lab/diskfault"
 	"vertebra/lab/freeport"
-	"vertebra/lab/labdisk"
 	"vertebra/lab/wan"
 )
 
@@ -130,7 +130,7 @@ func newNode(dir, id string) (*Node, error) {
 	if err := os.MkdirAll(n.Dir, 0o700); err != nil {
 		return nil, err
 	}
-	return n, n.SetDisk(labdisk.Faults{})
+	return n, n.SetDisk(diskfault.Faults{})
 }
 
 // arguments returns a node's command line. If expect is 0, the node joins an existing cluster.
@@ -209,7 +209,7 @@ func (l *Lab) healAll() error {
 	faults = append(faults, l.writeCuts())
 	l.networkMu.Unlock()
 	for _, n := range l.Nodes {
-		faults = append(faults, n.SetDisk(labdisk.Faults{}), n.Resume())
+		faults = append(faults, n.SetDisk(diskfault.Faults{}), n.Resume())
 		if n.logPipe != nil {
 			n.logPipe.resume()
 			faults = append(faults, n.logPipe.startReader())

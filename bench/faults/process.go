@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"vertebra/consensus/pacing"
+	"vertebra/lab/diskfault"
 	"vertebra/lab/freeport"
-	"vertebra/lab/labdisk"
 	"vertebra/lab/launch"
 )
 
@@ -103,7 +103,7 @@ func (n *Node) Release() error {
 }
 
 // SetDisk atomically replaces the node's disk faults.
-func (n *Node) SetDisk(f labdisk.Faults) error {
+func (n *Node) SetDisk(f diskfault.Faults) error {
 	text, err := json.Marshal(f)
 	if err != nil {
 		return err

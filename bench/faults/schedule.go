@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"vertebra/lab/labdisk"
+	"vertebra/lab/diskfault"
 	"vertebra/lab/wan"
 )
 
@@ -57,13 +57,13 @@ func faultGenerators() []faultGenerator {
 				return brokenDisk(befalls(dice), []string{"ENOSPC", "EIO"}[dice.IntN(2)]), hold
 			case 1, 2:
 				left := uint64(fullDiskBytes)
-				return badDisk(befalls(dice), "full disk", labdisk.Faults{AvailableBytes: &left}), hold
+				return badDisk(befalls(dice), "full disk", diskfault.Faults{AvailableBytes: &left}), hold
 			}
 			return slowDisk(befalls(dice), between(dice, 20*time.Millisecond, 800*time.Millisecond)), hold
 		}},
 		// These two outlast every timeout between nodes.
 		{"hang", func(dice *rand.Rand) (fault, time.Duration) {
-			return badDisk(befalls(dice), "hung disk", labdisk.Faults{Hangs: true}), between(dice, 5*time.Second, 25*time.Second)
+			return badDisk(befalls(dice), "hung disk", diskfault.Faults{Hangs: true}), between(dice, 5*time.Second, 25*time.Second)
 		}},
 		{"long-pause", func(dice *rand.Rand) (fault, time.Duration) {
 			return pause(befalls(dice)), between(dice, 5*time.Second, 25*time.Second)

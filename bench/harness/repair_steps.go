@@ -17,7 +17,6 @@ import (
 	"vertebra/bench/faults"
 	"vertebra/bench/meter"
 	"vertebra/cluster/placement"
-	"vertebra/storage"
 )
 
 const (
@@ -145,7 +144,8 @@ func (r *repairSide) measureReplacement(ctx context.Context, pacing faults.Pacin
 	return r.rest(ctx)
 }
 
-func (r *repairSide) statePath() string { return filepath.Join(r.node.DataPath(), storage.StateDir) }
+// statePath returns the directory of the node's records. Its name is storage.StateDir, which would link Pebble.
+func (r *repairSide) statePath() string { return filepath.Join(r.node.DataPath(), "state") }
 
 // recoverNode starts the node, and measures the clients until it is ready. It then votes in all of its shards again.
 func (r *repairSide) recoverNode(ctx context.Context, name string, began time.Time) (RepairStep, error) {

@@ -12,6 +12,7 @@ import (
 	"vertebra/api/framework/txn"
 	"vertebra/api/services/demographics"
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
@@ -73,7 +74,7 @@ func (a *alone) trace(ctx context.Context, query url.Values) ([]string, error) {
 		return nil, err
 	}
 	wanted := search.Query()
-	found, err := a.node.Search(ctx, &wanted, cluster.Freshness{})
+	found, err := a.node.Search(ctx, &wanted, base.Freshness{})
 	if err != nil {
 		return nil, err
 	}

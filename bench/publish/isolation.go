@@ -6,10 +6,17 @@ import (
 	"slices"
 	"time"
 
-	"vertebra/bench/faults/scenarios"
 	"vertebra/bench/outcome"
 	"vertebra/bench/page"
 )
+
+// isolationTurn has the fields of scenarios.IsolationTurn that the tables show. That package would link a whole node.
+type isolationTurn struct {
+	Old    bool             `json:"old"`
+	Alone  outcome.Readings `json:"alone"`
+	Beside outcome.Readings `json:"beside"`
+	Rate   float64          `json:"rate"`
+}
 
 // isolation returns what the clients in dc2 and dc3 see beside other work. Failed requests are a result here and in
 // the table of faults, so they do not prevent publication.
@@ -27,9 +34,9 @@ func (r *results) isolation() string {
 }
 
 // turns returns the turns of `vertebra bench isolation` in a folder, which must have clients in n data centres.
-func (r *results) turns(folder string, n int) scenarios.IsolationTurns {
-	turns := decode[scenarios.IsolationTurns](r, folder+"/isolation")
-	unfit := func(t scenarios.IsolationTurn) bool { return t.Old || len(t.Beside.Centres) != n }
+func (r *results) turns(folder string, n int) []isolationTurn {
+	turns := decode[[]isolationTurn](r, folder+"/isolation")
+	unfit := func(t isolationTurn) bool { return t.Old || len(t.Beside.Centres) != n }
 	if len(turns) == 0 || slices.ContainsFunc(turns, unfit) {
 		r.err = errors.Join(r.err, fmt.Errorf("%s needs turns of one build, with clients in %d data centres", folder, n))
 		return nil
@@ -41,7 +48,7 @@ func (r *results) turns(folder string, n int) scenarios.IsolationTurns {
 // faults of nine nodes.
 func (r *results) faults() string {
 	t := newTable("fault", "nodes", "longest read or search, ms", "longest write, ms", "failed requests")
-	var control []scenarios.CentreReadings
+	var control []outcome.CentreReadings
 	for _, f := range []struct {
 		nodes, clientCentres int
 		kind, title          string
@@ -66,7 +73,7 @@ func (r *results) faults() string {
 		{9, 1, "neighbour-slow", "a neighbour's round trips take 300 ms"},
 		{9, 1, "neighbour-killed", "a neighbour is killed"},
 	} {
-		var during []scenarios.CentreReadings
+		var during []outcome.CentreReadings
 		for _, turn := range r.turns(fmt.Sprintf("faults/%d-%s", f.nodes, f.kind), f.clientCentres) {
 			healthy := turn.Beside.Centres
 			if f.clientCentres > 1 {
@@ -89,7 +96,7 @@ func (r *results) faults() string {
 }
 
 // faultRow returns the longest successful requests among the readings, and all their failures.
-func faultRow(title string, nodes int, readings []scenarios.CentreReadings) []any {
+func faultRow(title string, nodes int, readings []outcome.CentreReadings) []any {
 	var read, write time.Duration
 	failed := 0
 	for _, c := range readings {
@@ -100,7 +107,7 @@ func faultRow(title string, nodes int, readings []scenarios.CentreReadings) []an
 }
 
 // healthyRow returns the worse latencies of dc2 and dc3, and the failures of both.
-func healthyRow(title string, all []scenarios.CentreReadings) []any {
+func healthyRow(title string, all []outcome.CentreReadings) []any {
 	a, b := all[1], all[2]
 	return []any{
 		title, worse(a.Reads, b.Reads), milliseconds(max(a.Reads.Max, b.Reads.Max)), worse(a.Searches, b.Searches),
@@ -111,7 +118,7 @@ func healthyRow(title string, all []scenarios.CentreReadings) []any {
 }
 
 // worse returns the cell for the higher p50 and the higher p99.
-func worse(a, b scenarios.RequestSummary) string {
+func worse(a, b outcome.RequestSummary) string {
 	if min(a.Succeeded, b.Succeeded) < minTailRequests {
 		return tooFew
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/backup/objstore"
 	"vertebra/cluster/placement"
 	"vertebra/consensus"
 )
@@ -52,7 +53,7 @@ func (r *run) flush(ctx context.Context, c *chain) error {
 	}
 	bytes, err := r.at.Chain(c.Chain).PutSegment(ctx, c.journalled.After, c.journalled.entries)
 	r.service.metrics.written.WithLabelValues("log").Add(float64(bytes))
-	if errors.Is(err, archive.ErrExists) {
+	if errors.Is(err, objstore.ErrExists) {
 		c.ended = true
 		return fmt.Errorf("%w: %w", errGap, err)
 	} else if err == nil {
@@ -72,7 +73,7 @@ func (r *run) checkMounted(ctx context.Context) error {
 	return r.at.CheckClaim(ctx, r.writer)
 }
 
-// readChain finds the end of a chain. It returns archive.ErrMissing if the base is incomplete.
+// readChain finds the end of a chain. It returns objstore.ErrMissing if the base is incomplete.
 func readChain(ctx context.Context, from archive.Chain) (*chain, error) {
 	contents, err := from.Contents(ctx)
 	if err != nil {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/backup/objstore"
 )
 
 func TestRestorableTimeNeedsRecentCheck(t *testing.T) {
@@ -13,7 +14,7 @@ func TestRestorableTimeNeedsRecentCheck(t *testing.T) {
 	// Each backup has one chain, of the same name.
 	write := func(id string) { h.wrote(archive.Moment{Backup: archive.Backup{ID: id}, Cut: cutAt(1, id)}, now, now) }
 	trust := func(id string) { h.trust(id, now, 10*time.Second) }
-	damage := func(id string) { h.addDamage(archive.Damage{id: archive.ErrMissing}, now) }
+	damage := func(id string) { h.addDamage(archive.Damage{id: objstore.ErrMissing}, now) }
 	for _, step := range []struct {
 		name       string
 		second     int64

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/backup/objstore"
 	"vertebra/cluster/faultpoint"
 	"vertebra/consensus"
 )
@@ -142,7 +143,7 @@ func (r *run) advance(ctx context.Context, p Plan, cut timedCut) error {
 		if lost := r.at.CheckClaim(ctx, r.writer); lost != nil {
 			return lost
 		}
-		if errors.Is(r.at.archive.Probe(ctx, r.at.JobName(j.ID)), archive.ErrMissing) {
+		if errors.Is(r.at.archive.Probe(ctx, r.at.JobName(j.ID)), objstore.ErrMissing) {
 			j.prepared = time.Time{}
 		}
 	}
@@ -181,7 +182,7 @@ func (r *run) prepare(ctx context.Context, j *job) error {
 	j.tasks, j.ready = map[uint16]*task{}, false
 	if r.backup != nil && !j.Full {
 		// If the backup still exists now that the marker is written, its chains are safe from pruning.
-		if _, err := r.at.Backup(ctx, r.backup.ID); archive.IsUnreadable(err) {
+		if _, err := r.at.Backup(ctx, r.backup.ID); objstore.IsUnreadable(err) {
 			return errReplaced
 		} else if err != nil {
 			return err
@@ -197,7 +198,7 @@ func (r *run) prepare(ctx context.Context, j *job) error {
 	var mu sync.Mutex
 	err = each(started, func(found archive.Chain) error {
 		c, err := readChain(ctx, found)
-		if archive.IsUnreadable(err) {
+		if objstore.IsUnreadable(err) {
 			return nil
 		} else if err != nil {
 			return err
@@ -232,7 +233,7 @@ func (r *run) advanceBase(ctx context.Context, j *job, t *task, to archive.Shard
 			c.progress = *resp.Base
 			return nil
 		}
-		if _, missing := r.at.Chain(c.Chain).Contents(ctx); archive.IsUnreadable(missing) {
+		if _, missing := r.at.Chain(c.Chain).Contents(ctx); objstore.IsUnreadable(missing) {
 			return t.abandon(cmp.Or(err, missing)) // parts from two log indexes cannot be combined
 		} else if missing != nil {
 			return missing
@@ -283,7 +284,7 @@ func (r *run) readBackFailed(ctx context.Context, t *task, err error) error {
 	case errors.Is(err, errOutgrown):
 		t.chain = nil
 		return nil
-	case !archive.IsUnreadable(err):
+	case !objstore.IsUnreadable(err):
 		t.check = nil // read it again
 		return t.countFailure(err)
 	case t.reused:
@@ -397,7 +398,7 @@ func (r *run) commit(ctx context.Context, j *job, cut archive.Cut) error {
 		if err == nil {
 			err = cmp.Or(contents.Reaches(to), t.check.readRest(ctx, contents))
 		}
-		if archive.IsUnreadable(err) {
+		if objstore.IsUnreadable(err) {
 			return cmp.Or(r.readBackFailed(ctx, t, err), err)
 		}
 		mu.Lock()
@@ -421,10 +422,10 @@ func (r *run) commit(ctx context.Context, j *job, cut archive.Cut) error {
 	}
 	faultpoint.Reach(ctx, faultpoint.BackupCommitting)
 	written := r.at.PutBackup(ctx, b)
-	if written != nil && !errors.Is(written, archive.ErrExists) {
+	if written != nil && !errors.Is(written, objstore.ErrExists) {
 		return written
 	}
-	if _, err := r.at.Backup(ctx, b.ID); errors.Is(err, archive.ErrDamaged) {
+	if _, err := r.at.Backup(ctx, b.ID); errors.Is(err, objstore.ErrDamaged) {
 		return permanentError{err}
 	} else if err != nil {
 		return err
@@ -479,7 +480,7 @@ func (r *run) failIfStuck(p Plan, err error) {
 	if err == nil {
 		j.lastSuccess = now
 	}
-	permanent := errors.As(err, new(permanentError)) || j.prepared.IsZero() && errors.Is(err, archive.ErrRejected)
+	permanent := errors.As(err, new(permanentError)) || j.prepared.IsZero() && errors.Is(err, objstore.ErrRejected)
 	if err == nil || r.life.Err() != nil || !permanent && now.Sub(j.lastSuccess) < stallPaces*r.service.pace {
 		return
 	}

@@ -10,6 +10,7 @@ import (
 
 	"vertebra/cluster/background"
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/backup/objstore"
 	"vertebra/cluster/faultpoint"
 	"vertebra/consensus/pacing"
 )
@@ -134,7 +135,7 @@ func (r *run) verifyLoop() {
 			return s.Shard > last.Shard || s.Shard == last.Shard && last.Error != ""
 		}))]
 		err := r.verify(ctx, newest, of)
-		if now, _ := r.health.current(); ctx.Err() != nil || archive.IsDamage(err) && now.Backup.ID != newest.Backup.ID {
+		if now, _ := r.health.current(); ctx.Err() != nil || objstore.IsDamage(err) && now.Backup.ID != newest.Backup.ID {
 			return // the backup may have expired meanwhile
 		}
 		result := Verification{Time: r.service.host.Clock.Now(), Backup: newest.Backup.ID, Shard: of.Shard, Succeeded: r.service.host.Clock.Now()}
@@ -194,7 +195,7 @@ func (r *run) pruneLoop() {
 		} else if ctx.Err() == nil {
 			r.service.host.Log.Warn("cannot prune the archive; will retry", "archive", r.location, "error", err)
 			paces, backoff = backoff, pacing.Double(backoff, 6*prunePaces) // each attempt may read a whole backup
-			if errors.Is(err, archive.ErrRejected) && len(survey.Expired) > 0 {
+			if errors.Is(err, objstore.ErrRejected) && len(survey.Expired) > 0 {
 				risk = "cannot delete expired backups from the archive: " + err.Error() +
 					"; allow the nodes to delete, or set --append-only and run vertebra backup prune elsewhere"
 			}

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/backup/objstore"
 	"vertebra/cluster/base"
-	"vertebra/cluster/control"
 	"vertebra/storage/record"
 )
 
@@ -155,7 +155,7 @@ func updateRecord[T any](ctx context.Context, update updateFunc, key record.Key,
 }
 
 func reject(format string, args ...any) error {
-	return &control.RefusedError{Reason: fmt.Sprintf(format, args...)}
+	return &base.RefusedError{Reason: fmt.Sprintf(format, args...)}
 }
 
 // admit validates the settings that jobs and schedules share, and normalises the location.
@@ -163,7 +163,7 @@ func (s *Service) admit(ctx context.Context, location *string, rate int64) (err 
 	if !strings.Contains(*location, "://") && !filepath.IsAbs(*location) {
 		return reject("the archive must be an absolute path, because each node has its own working directory")
 	}
-	if *location, err = archive.Normalize(*location); err != nil {
+	if *location, err = objstore.Normalize(*location); err != nil {
 		return reject("%v", err)
 	}
 	if rate != 0 && rate < minRate {
@@ -222,7 +222,7 @@ const (
 )
 
 // Create requests a backup and returns the job with its ID. Report shows its progress and result. Create returns a
-// *control.RefusedError if no backup can be taken.
+// *base.RefusedError if no backup can be taken.
 func (s *Service) Create(ctx context.Context, job Job) (Job, error) {
 	if err := s.admit(ctx, &job.Archive, job.Rate); err != nil {
 		return job, err

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/backup/objstore"
 	"vertebra/cluster/base"
 	"vertebra/cluster/control"
 	"vertebra/cluster/placement"
@@ -161,7 +162,7 @@ func (r *run) reopen(ctx context.Context, p Plan) (err error) {
 	var written archive.Cut
 	var journalDamage error
 	if backup != nil {
-		if written, _, err = r.at.Around(ctx, *backup, time.Time{}); archive.IsUnreadable(err) {
+		if written, _, err = r.at.Around(ctx, *backup, time.Time{}); objstore.IsUnreadable(err) {
 			written, journalDamage, err = backup.Cut, err, nil
 		}
 		if err == nil && current.Token != "" && current != r.writer {

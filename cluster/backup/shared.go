@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/backup/objstore"
 )
 
 // Destinations gives the audit log access to folders and buckets. It is safe for concurrent use.
@@ -48,8 +49,17 @@ func (d *Destinations) CheckShared(ctx context.Context, location string) (string
 	return location, err
 }
 
-// OpenUnencrypted returns an archive that does not use the node's keys, for objects that must outlive them.
-func (d *Destinations) OpenUnencrypted(location string) (*archive.Archive, error) {
+// OpenAudit returns the audit folder with the given ID at a location, without accessing it.
+func (d *Destinations) OpenAudit(location, id string) (objstore.Folder, error) {
+	a, err := d.openUnencrypted(location)
+	if err != nil {
+		return nil, err
+	}
+	return a.Audit(id), nil
+}
+
+// openUnencrypted returns an archive that does not use the node's keys, for objects that must outlive them.
+func (d *Destinations) openUnencrypted(location string) (*archive.Archive, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if a := d.opened[location]; a != nil {

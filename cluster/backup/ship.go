@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/backup/objstore"
 	"vertebra/cluster/faultpoint"
 	"vertebra/consensus"
 )
@@ -72,7 +73,7 @@ func (r *run) checkShippable(ctx context.Context, to archive.Cut) error {
 		return err
 	}
 	stored, err := r.at.Backup(ctx, r.backup.ID)
-	if archive.IsUnreadable(err) || err == nil && !stored.Time.Equal(r.backup.Time) {
+	if objstore.IsUnreadable(err) || err == nil && !stored.Time.Equal(r.backup.Time) {
 		return errReplaced
 	} else if err != nil {
 		return err
@@ -145,7 +146,7 @@ func (r *run) writeBatch(ctx context.Context, batch []archive.Cut) error {
 		}
 	}
 	faultpoint.Reach(ctx, faultpoint.BackupLogWritten)
-	if err = r.at.PutJournal(ctx, r.backup.ID, batch, fragments); errors.Is(err, archive.ErrExists) {
+	if err = r.at.PutJournal(ctx, r.backup.ID, batch, fragments); errors.Is(err, objstore.ErrExists) {
 		r.forget(batch[0].Time.Add(time.Nanosecond)) // an attempt that seemed to fail took this name
 	} else if err == nil {
 		err = r.checkMounted(ctx)

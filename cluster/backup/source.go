@@ -12,6 +12,7 @@ import (
 
 	"vertebra/cluster/background"
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/backup/objstore"
 	"vertebra/cluster/base"
 	"vertebra/cluster/faultpoint"
 	"vertebra/cluster/rpc"
@@ -104,10 +105,10 @@ func (s *source) reach(ctx context.Context, at address) (place, error) {
 		return place{}, err
 	}
 	switch err := a.Probe(ctx, at.Probe); {
-	case errors.Is(err, archive.ErrMissing):
+	case errors.Is(err, objstore.ErrMissing):
 		return place{}, fmt.Errorf("cannot find an object that another node wrote to %s: "+
 			"all nodes must reach the same archive under that name", at.Archive)
-	case errors.Is(err, archive.ErrKey):
+	case errors.Is(err, objstore.ErrKey):
 		return place{}, fmt.Errorf("cannot decrypt another node's object: all nodes need the same keys (%w)", err)
 	case err != nil:
 		return place{}, err
@@ -137,7 +138,7 @@ func (s *source) ship(ctx context.Context, req shipRequest) (*shipped, error) {
 	}
 	bytes, err := at.Chain(req.Chain).PutSegment(ctx, req.After, entries)
 	s.written.WithLabelValues("log").Add(float64(bytes))
-	if errors.Is(err, archive.ErrExists) {
+	if errors.Is(err, objstore.ErrExists) {
 		return &shipped{Gap: true}, nil
 	}
 	if err == nil && filepath.IsAbs(req.Archive) {

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
+	"vertebra/cluster/jobs/jobapi"
 	"vertebra/storage/record"
 )
 
@@ -61,7 +63,7 @@ func Ring(v record.Reader, key record.Key, now time.Time) (record.Mutation, erro
 }
 
 // WithAlarms makes a node fire alarms.
-func WithAlarms(c *cluster.Config) { c.Timers = map[record.Table]cluster.TimerFunc{Alarms: Ring} }
+func WithAlarms(c *cluster.Config) { c.Timers = map[record.Table]jobapi.TimerFunc{Alarms: Ring} }
 
 // FiredAlarms returns the subject's log.
 func FiredAlarms(t testing.TB, n *cluster.Node, subject record.Subject) (lines []string) {
@@ -69,7 +71,7 @@ func FiredAlarms(t testing.TB, n *cluster.Node, subject record.Subject) (lines [
 	var v *cluster.View
 	Until(t, "a leader", func() (read bool) {
 		var err error
-		if v, err = n.View(t.Context(), subject, cluster.Freshness{}); err != nil && !errors.Is(err, cluster.ErrUnavailable) {
+		if v, err = n.View(t.Context(), subject, base.Freshness{}); err != nil && !errors.Is(err, base.ErrUnavailable) {
 			t.Fatal(err)
 		}
 		return err == nil // an election can outlast a read under the race detector

@@ -9,6 +9,7 @@ import (
 	"vertebra/cluster"
 	"vertebra/cluster/backup"
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/base"
 	"vertebra/cluster/recovery"
 	"vertebra/storage/sealed"
 )
@@ -34,7 +35,7 @@ func RequestBackup(t testing.TB, n *cluster.Node, job backup.Job) string {
 	Until(t, "the nodes have registered their versions", func() bool { return hasRegistered(n) })
 	RetryUntilLeader(t, func() error {
 		_, err := n.Backups().Create(t.Context(), job)
-		if errors.As(err, new(*cluster.RefusedError)) { // an earlier attempt or the schedule has started one
+		if errors.As(err, new(*base.RefusedError)) { // an earlier attempt or the schedule has started one
 			return nil
 		}
 		return err

@@ -5,7 +5,7 @@
 //		Simulate(t, func(t *testing.T) {
 //			nodes := StartCluster(t, 3)
 //			Update(t, nodes[0], "s", record.RequestID{}, Put("s", "ann", "leeds"))
-//			if body, _ := Get(t, nodes[1], "s", cluster.Freshness{}); body != "ann|leeds" {
+//			if body, _ := Get(t, nodes[1], "s", base.Freshness{}); body != "ann|leeds" {
 //				t.Errorf("read %q", body)
 //			}
 //		})

@@ -11,6 +11,7 @@ import (
 
 	"vertebra/cluster"
 	"vertebra/cluster/base"
+	"vertebra/cluster/jobs/jobapi"
 	"vertebra/storage/record"
 )
 
@@ -36,7 +37,7 @@ func NewMail() *Mail {
 	return &Mail{closed: map[record.Subject]bool{}, rejected: map[string]bool{}, known: map[string]string{}}
 }
 
-// Reset implements cluster.TableCache.
+// Reset implements jobapi.TableCache.
 func (p *Mail) Reset() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -44,7 +45,7 @@ func (p *Mail) Reset() {
 	clear(p.known)
 }
 
-// Put implements cluster.TableCache.
+// Put implements jobapi.TableCache.
 func (p *Mail) Put(key record.Key, body []byte) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -57,33 +58,33 @@ func (p *Mail) Put(key record.Key, body []byte) {
 
 // Configure makes a node deliver its events through the service.
 func (p *Mail) Configure(c *cluster.Config) {
-	c.Outbox = &cluster.Outbox{Match: p.Match, Deliver: p.Deliver}
-	c.Follow = map[record.Table]cluster.TableCache{Followed: p}
+	c.Outbox = &jobapi.Outbox{Match: p.Match, Deliver: p.Deliver}
+	c.Follow = map[record.Table]jobapi.TableCache{Followed: p}
 }
 
 // Match parses an event body of the form "text|mailbox mailbox". Mailboxes in the followed table receive every event.
-func (p *Mail) Match(v record.Reader, e cluster.Event) (out []cluster.Delivery, err error) {
+func (p *Mail) Match(v record.Reader, e jobapi.Event) (out []jobapi.Delivery, err error) {
 	text, to, _ := strings.Cut(string(e.Body), "|")
 	for _, m := range strings.Fields(to) {
-		out = append(out, cluster.Delivery{To: record.Subject(m), Kind: "letter", Body: []byte(string(e.Subject) + " " + text)})
+		out = append(out, jobapi.Delivery{To: record.Subject(m), Kind: "letter", Body: []byte(string(e.Subject) + " " + text)})
 	}
 	for r, err := range v.Scan(e.Subject, Subscriptions) {
 		if err != nil {
 			return nil, err
 		}
-		out = append(out, cluster.Delivery{To: record.Subject(r.Body), Kind: "letter", Body: []byte(string(e.Subject) + " " + text)})
+		out = append(out, jobapi.Delivery{To: record.Subject(r.Body), Kind: "letter", Body: []byte(string(e.Subject) + " " + text)})
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, m := range p.known {
-		out = append(out, cluster.Delivery{To: record.Subject(m), Kind: "letter", Body: []byte(string(e.Subject) + " " + text)})
+		out = append(out, jobapi.Delivery{To: record.Subject(m), Kind: "letter", Body: []byte(string(e.Subject) + " " + text)})
 	}
 	return out, nil
 }
 
 // Deliver appends deliveries to a mailbox. A text that contains "with pictures" also stores 300 KiB, and one that ends
 // in "relay to MAILBOX" emits an event for that mailbox.
-func (p *Mail) Deliver(v record.Reader, to record.Subject, deliveries []cluster.Delivery, now time.Time) (m record.Mutation, err error) {
+func (p *Mail) Deliver(v record.Reader, to record.Subject, deliveries []jobapi.Delivery, now time.Time) (m record.Mutation, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed[to] {
@@ -91,7 +92,7 @@ func (p *Mail) Deliver(v record.Reader, to record.Subject, deliveries []cluster.
 	}
 	for _, d := range deliveries {
 		if p.rejected[string(d.Body)] {
-			return m, fmt.Errorf("%w: refused", cluster.ErrUndeliverable)
+			return m, fmt.Errorf("%w: refused", jobapi.ErrUndeliverable)
 		}
 		m.Appends = append(m.Appends, record.Append{Key: record.Key{Subject: to, Table: Letters}, Body: d.Body})
 		if strings.Contains(string(d.Body), "with pictures") {
@@ -179,7 +180,7 @@ func Inbox(t testing.TB, n *cluster.Node, mailbox record.Subject) (lines []strin
 	t.Helper()
 	var v *cluster.View
 	RetryUntilLeader(t, func() (err error) {
-		v, err = n.View(t.Context(), mailbox, cluster.Freshness{})
+		v, err = n.View(t.Context(), mailbox, base.Freshness{})
 		return err
 	})
 	defer v.Close()

@@ -80,7 +80,7 @@ func Update(t testing.TB, n *cluster.Node, subject record.Subject, id record.Req
 }
 
 // Get returns the body and version of a patient's record. The version is 0 if there is none.
-func Get(t testing.TB, n *cluster.Node, subject record.Subject, f cluster.Freshness) (string, uint64) {
+func Get(t testing.TB, n *cluster.Node, subject record.Subject, f base.Freshness) (string, uint64) {
 	t.Helper()
 	var v *cluster.View
 	RetryUntilLeader(t, func() (err error) {
@@ -104,7 +104,7 @@ func Find(t testing.TB, n *cluster.Node, field index.Field, value string, limit 
 	}
 	var found requests.SearchResult
 	RetryUntilLeader(t, func() (err error) {
-		found, err = n.Search(t.Context(), q, cluster.Freshness{})
+		found, err = n.Search(t.Context(), q, base.Freshness{})
 		return err
 	})
 	var subjects []string
@@ -145,7 +145,7 @@ func CheckAllPatients(t testing.TB, nodes []*cluster.Node, people int) {
 	for _, n := range nodes {
 		for i := range people {
 			subject := record.Subject(fmt.Sprint("s", i))
-			if body, _ := Get(t, n, subject, cluster.Freshness{}); body != fmt.Sprintf("name%d|leeds", i) {
+			if body, _ := Get(t, n, subject, base.Freshness{}); body != fmt.Sprintf("name%d|leeds", i) {
 				t.Fatalf("%s reads %q of %v", n.Identity().Node, body, i)
 			}
 		}

@@ -7,12 +7,13 @@ import (
 	"testing"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/cluster/control"
 	"vertebra/cluster/placement"
 )
 
 // LocalShards lists the data shards that a node holds.
-func LocalShards(n *cluster.Node) (ids []cluster.ShardID) {
+func LocalShards(n *cluster.Node) (ids []base.ShardID) {
 	for _, s := range n.Table().Shards()[1:] {
 		if s.Local() != nil {
 			ids = append(ids, s.ID)
@@ -41,8 +42,8 @@ func CompareAll(t testing.TB, n *cluster.Node) {
 			if len(c.Differ) > 0 {
 				t.Errorf("shard %d at %d: %v", c.Shard, c.At, c.Differ)
 			}
-			if errors.Is(c.Err, cluster.ErrUnavailable) && c.At == 0 || errors.Is(c.Err, control.ErrUnreachable) {
-				incomplete = cluster.ErrUnavailable
+			if errors.Is(c.Err, base.ErrUnavailable) && c.At == 0 || errors.Is(c.Err, control.ErrUnreachable) {
+				incomplete = base.ErrUnavailable
 			}
 			shards[c.Shard] = c
 		})

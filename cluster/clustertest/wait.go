@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/cluster/placement"
 )
 
@@ -32,7 +33,7 @@ func RetryUntilLeader(t testing.TB, do func() error) {
 	t.Helper()
 	Until(t, "every shard has a leader", func() bool {
 		err := do()
-		if err != nil && !errors.Is(err, cluster.ErrUnavailable) && !errors.Is(err, cluster.ErrOutcomeUnknown) {
+		if err != nil && !errors.Is(err, base.ErrUnavailable) && !errors.Is(err, base.ErrOutcomeUnknown) {
 			t.Fatal(err)
 		}
 		return err == nil

@@ -56,7 +56,7 @@ func (g *Control) admitNode(ctx context.Context, request joinRequest) (joinRespo
 		}
 		return m, err
 	})
-	if errors.Is(err, ErrTooOld) {
+	if errors.Is(err, base.ErrTooOld) {
 		return joinResponse{Refused: err.Error()}, nil
 	}
 	return resp, err

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/membership"
 	"vertebra/storage/record"
 )
@@ -54,5 +55,5 @@ func (s *startup) stopBarred(by membership.Member) {
 }
 
 func barredBy(node string) error {
-	return fmt.Errorf("%w: %s says that the cluster was recovered without it", ErrRemoved, node)
+	return fmt.Errorf("%w: %s says that the cluster was recovered without it", base.ErrRemoved, node)
 }

@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"vertebra/cluster/jobs"
+	"vertebra/cluster/jobs/jobapi"
 	"vertebra/cluster/membership"
 	"vertebra/cluster/placement"
 	"vertebra/consensus/transport"
@@ -33,7 +33,7 @@ type Config struct {
 	// Exchange, if set, configures a periodic exchange of data between nodes.
 	Exchange *PeriodicExchange
 	// Follow holds caches to keep in sync with control group tables.
-	Follow map[record.Table]jobs.TableCache
+	Follow map[record.Table]jobapi.TableCache
 
 	// Load returns the node's load, and Notices its problems. Both are called frequently and concurrently.
 	Load    func() membership.Load

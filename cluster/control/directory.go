@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/binary"
 	"encoding/json"
-	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -238,12 +237,9 @@ func (g *Control) followRecord(key record.Key, body []byte) {
 	}
 }
 
-// ErrRemoved means that this node was removed from the cluster. It can rejoin only with an empty data directory.
-var ErrRemoved = errors.New("cluster: this node was removed; it can join as a new one, with an empty data folder")
-
 // IsPlannedRemoval reports whether a node has failed only because an operator removed it. A node without which the
 // cluster was recovered wraps ErrRemoved instead, and must stop at once, because it belongs to an abandoned history.
-func IsPlannedRemoval(err error) bool { return err == ErrRemoved }
+func IsPlannedRemoval(err error) bool { return err == base.ErrRemoved }
 
 // removedTime is how long a removed node keeps running, so that it can respond to the request that removed it.
 const removedTime = 3 * time.Second
@@ -257,7 +253,7 @@ func (g *Control) stopIfRemoved(of placement.Node) {
 	g.Host.Background.Run(func() {
 		select {
 		case <-g.Host.Clock.Base.After(removedTime):
-			g.Fail(ErrRemoved)
+			g.Fail(base.ErrRemoved)
 		case <-g.Host.Background.Ctx.Done():
 		}
 	})

@@ -214,13 +214,10 @@ func (s *startup) loadFormation() (formed formation, known bool, err error) {
 		return formed, false, fmt.Errorf("cluster: the data folder began with %d shards, not %d: the setting counts at the first start, and cluster split makes more", formed.Shards, asked)
 	}
 	if s.config.Network == nil && len(formed.Founders) != 1 {
-		return formed, false, ErrNotStandalone
+		return formed, false, base.ErrNotStandalone
 	}
 	return formed, true, nil
 }
-
-// ErrNotStandalone means that the data directory of a multi-node cluster was opened as a standalone node.
-var ErrNotStandalone = errors.New("cluster: the data folder belongs to one of several nodes")
 
 // form bootstraps or joins a cluster on the node's first start, and stores the result.
 func (s *startup) form(ctx context.Context) (formed formation, err error) {
@@ -394,7 +391,7 @@ func (s *startup) joinCluster(ctx context.Context) (formation, error) {
 				continue // gossip may not have detected the previous incarnation's failure
 			}
 			if resp.Refused != "" {
-				return formation{}, fmt.Errorf("%w: %s", ErrNotAdmitted, resp.Refused)
+				return formation{}, fmt.Errorf("%w: %s", base.ErrNotAdmitted, resp.Refused)
 			}
 			return formation{Shards: resp.Shards, Founders: resp.Founders, Settings: resp.Settings, Parent: resp.Parent}, nil
 		}
@@ -419,9 +416,6 @@ func (s *startup) self(state placement.State) placement.Node {
 	}
 	return self
 }
-
-// ErrNotAdmitted means that the cluster rejected the node's join request.
-var ErrNotAdmitted = errors.New("cluster: not admitted")
 
 // isRemoved reports whether the record marks this server as removed.
 func (s *startup) isRemoved(of placement.Node) bool {

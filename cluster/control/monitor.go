@@ -154,7 +154,7 @@ func (m *Monitor) CheckReady() error { return errors.Join(m.catchUp.Check(), m.l
 func (m *Monitor) CheckMajority() error { return m.links.CheckMajority(m.followsControl()) }
 
 // AwaitCatchUp waits until a starting node has caught up; see health.CatchUp. If ctx reaches its deadline first, it
-// returns health.ErrCatchingUp, as does CheckReady until the node has caught up. Only the first call has any effect.
+// returns base.ErrCatchingUp, as does CheckReady until the node has caught up. Only the first call has any effect.
 func (m *Monitor) AwaitCatchUp(ctx context.Context, status func(context.Context) (placement.Status, error)) error {
 	m.catchingUp.Do(func() {
 		background := m.host.Background.Ctx

@@ -13,19 +13,9 @@ import (
 	"vertebra/storage/record"
 )
 
-// Errors returned by operator commands.
-var (
-	// ErrNoSuchShard means that no shard has the given ID.
-	ErrNoSuchShard = errors.New("no such shard")
-)
-
-// RefusedError explains why an operator command is not allowed in the cluster's current state.
-type RefusedError struct{ Reason string }
-
-// Error implements error.
-func (e *RefusedError) Error() string { return e.Reason }
-
-func refuse(format string, args ...any) error { return &RefusedError{fmt.Sprintf(format, args...)} }
+func refuse(format string, args ...any) error {
+	return &base.RefusedError{fmt.Sprintf(format, args...)}
+}
 
 // Operator implements the commands that change the placement of nodes, replicas and leaders.
 // Its state is in the control group, so it is immutable and safe for concurrent use.
@@ -177,7 +167,7 @@ func (o *Operator) CancelMove(ctx context.Context, shard placement.ShardID) (mov
 // withoutMove returns the placement in which a shard's move is cancelled, and that move.
 func withoutMove(now placement.Placement, shard placement.ShardID) (placement.Placement, placement.Move, error) {
 	if _, known := now.Shard(shard); !known {
-		return now, placement.Move{}, fmt.Errorf("%w: %d", ErrNoSuchShard, shard)
+		return now, placement.Move{}, fmt.Errorf("%w: %d", base.ErrNoSuchShard, shard)
 	}
 	at := slices.IndexFunc(now.Moves, func(m placement.Move) bool { return m.Shard == shard && !m.Abandoned })
 	if at < 0 {
@@ -227,7 +217,7 @@ func (e *ClusterState) serverOf(id string) (placement.Server, error) {
 
 func buildMove(now placement.Placement, shard placement.ShardID, remove, add placement.Server) (placement.Move, error) {
 	if _, known := now.Shard(shard); !known {
-		return placement.Move{}, fmt.Errorf("%w: %d", ErrNoSuchShard, shard)
+		return placement.Move{}, fmt.Errorf("%w: %d", base.ErrNoSuchShard, shard)
 	}
 	if under, moving := now.MoveOf(shard); moving {
 		return placement.Move{}, refuse("move %d of shard %d is under way", under.ID, shard)

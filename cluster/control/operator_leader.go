@@ -73,7 +73,7 @@ func (e *ClusterState) voter(of placement.ShardID, node string) (placement.Serve
 		return server, err
 	}
 	if _, known := e.Placement.Shard(of); !known {
-		return server, fmt.Errorf("%w: %d", ErrNoSuchShard, of)
+		return server, fmt.Errorf("%w: %d", base.ErrNoSuchShard, of)
 	}
 	if !slices.Contains(e.Placement.ReplicasOf(of), placement.Replica{Shard: of, Server: server, Role: placement.Voter}) {
 		return server, refuse("%s is no voter of shard %d", node, of)

@@ -102,10 +102,10 @@ func (s *Sizing) withSplit(
 	p placement.Placement, id placement.ShardID,
 ) (_ placement.Placement, split placement.Split, err error) {
 	if _, known := p.Shard(id); !known {
-		return p, split, fmt.Errorf("%w: %d", ErrNoSuchShard, id)
+		return p, split, fmt.Errorf("%w: %d", base.ErrNoSuchShard, id)
 	}
 	if p, split, err = p.WithSplit(id, "asked for", s.now()); err != nil {
-		return p, split, &RefusedError{err.Error()}
+		return p, split, &base.RefusedError{err.Error()}
 	}
 	return p, split, nil
 }
@@ -148,12 +148,12 @@ func (s *Sizing) withMerge(
 ) (_ placement.Placement, merge placement.Merge, err error) {
 	for _, id := range []placement.ShardID{into, absorbed} {
 		if _, known := p.Shard(id); !known {
-			return p, merge, fmt.Errorf("%w: %d", ErrNoSuchShard, id)
+			return p, merge, fmt.Errorf("%w: %d", base.ErrNoSuchShard, id)
 		}
 	}
 	merge = placement.Merge{Shard: absorbed, Into: into, Started: s.now()}
 	if p, err = p.WithMerge(merge); err != nil {
-		return p, merge, &RefusedError{err.Error()}
+		return p, merge, &base.RefusedError{err.Error()}
 	}
 	p.Formed = s.bootstrap().Shards
 	return p, merge, nil

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/placement"
 	"vertebra/storage/record"
 	"vertebra/storage/record/recordtest"
@@ -34,7 +35,7 @@ func TestSetReplicas(t *testing.T) {
 		err = newSizing(recordStore{group}, threeVoters(), time.Now, nil, nil).SetReplicas(t.Context(), c.to, c.force)
 		stored, _, _ := group.Get(settingsKey())
 		got, _ := placement.DecodeSettings(stored.Body)
-		if got.Voters != c.want || errors.As(err, new(*RefusedError)) != (c.want != c.to) {
+		if got.Voters != c.want || errors.As(err, new(*base.RefusedError)) != (c.want != c.to) {
 			t.Errorf("%s: %d voters, want %d; %v", c.name, got.Voters, c.want, err)
 		}
 	}

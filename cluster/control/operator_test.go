@@ -41,7 +41,7 @@ func TestRemovingLastVoterIsRejected(t *testing.T) {
 	t.Parallel()
 	only, other := placement.Server{Node: "n1", Incarnation: "a"}, placement.Server{Node: "n2", Incarnation: "a"}
 	now := placement.Placement{Shards: []placement.Shard{{ID: 1}}, Replicas: []placement.Replica{{Shard: 1, Server: only, Role: placement.Voter}}}
-	if m, err := buildMove(now, 1, only, placement.Server{}); !errors.As(err, new(*RefusedError)) {
+	if m, err := buildMove(now, 1, only, placement.Server{}); !errors.As(err, new(*base.RefusedError)) {
 		t.Errorf("%+v, %v", m, err)
 	}
 	if _, err := buildMove(now, 1, only, other); err != nil {

@@ -56,7 +56,7 @@ func (g *Control) planLoop(ctx context.Context) {
 				wait = planSoon // the cluster version cannot rise until this succeeds
 			}
 		} else if g.registration.wasRemoved(ctx) {
-			g.Fail(ErrRemoved)
+			g.Fail(base.ErrRemoved)
 			return
 		}
 		control := g.Table.ShardByID(0).Local()

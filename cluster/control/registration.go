@@ -61,7 +61,7 @@ func (r *registration) tryRegister(ctx context.Context) bool {
 func (r *registration) wasRemoved(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, planTimeout)
 	defer cancel()
-	return r.router.ShardByID(0).Follows("") && errors.Is(r.checkMembership(ctx), ErrRemoved)
+	return r.router.ShardByID(0).Follows("") && errors.Is(r.checkMembership(ctx), base.ErrRemoved)
 }
 
 // checkMembership returns ErrRemoved if this node has been removed, for example while it was down.
@@ -81,7 +81,7 @@ func (r *registration) checkMembership(ctx context.Context) error {
 		return err
 	}
 	if r.startup.isRemoved(self) {
-		return ErrRemoved
+		return base.ErrRemoved
 	}
 	if err := r.records.AwaitControl(ctx); err != nil {
 		return err
@@ -105,7 +105,7 @@ func (r *registration) checkAdmitted(ctx context.Context) error {
 			continue
 		}
 		if resp.Refused == refusedRemoved {
-			return ErrRemoved
+			return base.ErrRemoved
 		}
 		return nil
 	}
@@ -123,7 +123,7 @@ func (r *registration) register(ctx context.Context) error {
 			return m, err
 		})
 	}
-	if errors.Is(err, ErrRemoved) || errors.Is(err, ErrTooOld) {
+	if errors.Is(err, base.ErrRemoved) || errors.Is(err, base.ErrTooOld) {
 		r.fatal.report(err)
 		return nil
 	}

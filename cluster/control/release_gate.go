@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
 	"vertebra/cluster/versions"
@@ -47,7 +48,7 @@ func (g *releaseGate) observe(e *ClusterState) {
 	}
 	g.version.Store(int64(e.Version))
 	if e.Version > g.supports {
-		g.fatal.report(fmt.Errorf("%w: install the release of the other nodes", ErrTooOld))
+		g.fatal.report(fmt.Errorf("%w: install the release of the other nodes", base.ErrTooOld))
 	}
 	g.enforce()
 }

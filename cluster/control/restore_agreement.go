@@ -84,7 +84,7 @@ func (a *restoreAgreement) checkSettings() error {
 	s := a.startup
 	if s.config.Network == nil {
 		return fmt.Errorf("%w: it was restored for the nodes %s, so join must name some of them",
-			ErrNotStandalone, a.share.Terms.Nodes)
+			base.ErrNotStandalone, a.share.Terms.Nodes)
 	}
 	self, _ := (&ClusterState{Nodes: a.share.Nodes}).Node(s.identity.Node)
 	if self.DataCentre != s.host.DataCentre {

@@ -3,10 +3,10 @@ package control
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"time"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/membership"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/versions"
@@ -64,10 +64,6 @@ func (s *startup) onNewIncarnation(other transport.Peer, called bool) {
 	s.peers.Gossip.Seek(other.Node, other.Incarnation)
 }
 
-// ErrDuplicateNode means that an older process is running with this node's ID, for example from a copy of its data
-// directory.
-var ErrDuplicateNode = errors.New("cluster: another process is this node")
-
 // onGossipEvent handles a gossip event. It stops this process if it is barred, or is the later of two with the same ID,
 // which could otherwise vote twice.
 func (s *startup) onGossipEvent(e membership.Event) {
@@ -81,7 +77,7 @@ func (s *startup) onGossipEvent(e membership.Event) {
 		s.stopBarred(e.Member)
 	}
 	if e.MustStop() {
-		s.fatal.report(fmt.Errorf("%w: it gossips at %s, and each node needs a node-id and a data folder of its own", ErrDuplicateNode, e.WasAddress))
+		s.fatal.report(fmt.Errorf("%w: it gossips at %s, and each node needs a node-id and a data folder of its own", base.ErrDuplicateNode, e.WasAddress))
 	}
 	s.releases.enforce()
 	s.peers.RefreshLiveness()

@@ -10,16 +10,13 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/stamps"
 	"vertebra/consensus/pacing"
 )
 
-// ErrReverted means that the data directory is older than another node has seen it. The node can be started again, and
-// then replaces the directory once the cluster allows that.
-var ErrReverted = errors.New("cluster: the data directory was reverted or cloned")
-
 func olderThan(node string) error {
-	return fmt.Errorf("%w: it is older than %s has seen it", ErrReverted, node)
+	return fmt.Errorf("%w: it is older than %s has seen it", base.ErrReverted, node)
 }
 
 // cloneError means that the directory is an older copy of a node that is running. Like a removed node, it can never start.
@@ -30,7 +27,9 @@ func (e cloneError) Error() string {
 		"start: delete it, and restore a backup to make a test cluster"
 }
 
-func (cloneError) Is(target error) bool { return target == ErrRemoved || target == ErrDuplicateNode }
+func (cloneError) Is(target error) bool {
+	return target == base.ErrRemoved || target == base.ErrDuplicateNode
+}
 
 const (
 	// witnessTimeout is how long a starting node waits if its peers neither accept nor refuse a connection.

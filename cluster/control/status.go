@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/membership"
 	"vertebra/cluster/placement"
 	"vertebra/storage/record"
@@ -100,7 +101,7 @@ func (g *Control) Explain(ctx context.Context, subject record.Subject) (placemen
 	groups, _, _ := g.poller.gatherGroups(ctx, nodes)
 	route, ok := placement.Explain(g.Directory.Load().Placement, nodes, groups, uint16(subject.Slot()), g.startup.identity.Node)
 	if !ok {
-		return route, ErrNoSuchShard
+		return route, base.ErrNoSuchShard
 	}
 	return route, nil
 }

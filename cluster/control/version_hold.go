@@ -169,7 +169,7 @@ func (c *Versions) problems() []placement.Problem {
 		e.Version, strings.Join(slices.Sorted(maps.Keys(holders)), ", "))}}
 }
 
-// Finalise ends the rollback window, and returns the cluster version once it has risen. It returns a [RefusedError]
+// Finalise ends the rollback window, and returns the cluster version once it has risen. It returns a [base.RefusedError]
 // unless every node runs the newest of the cluster's releases. Repeating it has no further effect.
 func (c *Versions) Finalise(ctx context.Context) (int, error) {
 	if err := c.records.AwaitControl(ctx); err != nil {

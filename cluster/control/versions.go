@@ -9,13 +9,11 @@ import (
 	"strings"
 	"time"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
-
-// ErrTooOld means that the node's release does not support the cluster version.
-var ErrTooOld = errors.New("cluster: this build is older than the cluster")
 
 // Writes reports whether all nodes support a cluster version, so that its features may be used.
 func (g *Control) Writes(version int) bool { return g.Directory.Load().Version >= version }
@@ -78,7 +76,7 @@ func isVersionKey(k record.Key) bool { return strings.HasPrefix(string(k.Subject
 // removed concurrently.
 func (c *Versions) changeVersion(m *record.Mutation, v record.Reader, id string, supported int) error {
 	if supported < versions.Oldest {
-		return fmt.Errorf("%w: it knows version %d, and needs at least %d", ErrTooOld, supported, versions.Oldest)
+		return fmt.Errorf("%w: it knows version %d, and needs at least %d", base.ErrTooOld, supported, versions.Oldest)
 	}
 	for _, of := range c.directory.Load().Nodes {
 		node, _, failed := v.Get(nodeKey(of.ID))
@@ -96,7 +94,7 @@ func (c *Versions) changeVersion(m *record.Mutation, v record.Reader, id string,
 			return changeRecord(m, v, versionKey(id), setVersion(supported))
 		}
 	}
-	return fmt.Errorf("%w: it knows version %d, the cluster writes a newer one", ErrTooOld, supported)
+	return fmt.Errorf("%w: it knows version %d, the cluster writes a newer one", base.ErrTooOld, supported)
 }
 
 // excludeSkippedReleases adds to m that every node but self has at least version [versions.Oldest], even if it is down

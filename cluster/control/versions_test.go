@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/jobs"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/requests"
@@ -162,7 +163,7 @@ func TestOldJoinRacesWithLastUpgrade(t *testing.T) {
 	}
 	err := upgrade()
 	queue.Leave(line)
-	if why := <-refused; err != nil || !strings.Contains(why, ErrTooOld.Error()) {
+	if why := <-refused; err != nil || !strings.Contains(why, base.ErrTooOld.Error()) {
 		t.Errorf("refused %q; %v", why, err)
 	}
 	if e := g.Directory.Load(); e.Version != versions.Newest {
@@ -179,7 +180,7 @@ func TestDowngradeRacesWithLastUpgrade(t *testing.T) {
 		err = g.Versions.changeVersion(&m, v, "n3", versions.Oldest)
 		return m, errors.Join(err, upgrade())
 	})
-	if !errors.Is(err, ErrTooOld) {
+	if !errors.Is(err, base.ErrTooOld) {
 		t.Errorf("it came back: %v", err)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"vertebra/cluster/background"
+	"vertebra/cluster/base"
 	"vertebra/index"
 	"vertebra/index/engine"
 	"vertebra/storage"
@@ -27,9 +28,6 @@ import (
 //     an empty disk. It then never bootstraps a cluster, whatever its settings are.
 //
 // A standalone node cannot rebuild its state or log. It refuses to start and names the file.
-
-// ErrDamaged means that a file in the data directory is corrupt.
-var ErrDamaged = errors.New("cluster: the data folder is damaged")
 
 // indexDir holds the search index, and damagedDir the data that was moved aside. damageNote is the file in which
 // a node records corruption before it exits.
@@ -57,7 +55,7 @@ func (d *Dir) ReportDamage(subdir, file, reason string) {
 		if err := d.writeDamageNote(corrupt); err != nil {
 			d.host.Log.Error("cannot record the corruption", "error", err)
 		}
-		d.config.Fail(fmt.Errorf("%w: %s: %s", ErrDamaged, file, reason))
+		d.config.Fail(fmt.Errorf("%w: %s: %s", base.ErrDamaged, file, reason))
 	})
 }
 
@@ -77,7 +75,7 @@ func (d *Dir) writeDamageNote(corrupt damage) error {
 // WrapIfDamaged wraps err in ErrDamaged if corruption has been detected.
 func (d *Dir) WrapIfDamaged(err error) error {
 	if corrupt := d.damaged.Load(); corrupt != nil {
-		return fmt.Errorf("%w: %s: %s: %w", ErrDamaged, corrupt.File, corrupt.Reason, err)
+		return fmt.Errorf("%w: %s: %s: %w", base.ErrDamaged, corrupt.File, corrupt.Reason, err)
 	}
 	return err
 }
@@ -145,7 +143,7 @@ func (d *Dir) openStore() error {
 			return err
 		}
 	}
-	return fmt.Errorf("%w: %w", ErrDamaged, found)
+	return fmt.Errorf("%w: %w", base.ErrDamaged, found)
 }
 
 // quarantine moves the corrupt part aside, with everything that depends on it.
@@ -153,7 +151,7 @@ func (d *Dir) quarantine(corrupt *storage.DamageError) error {
 	d.host.Log.Error("damage on disk", "file", corrupt.File, "reason", corrupt.Reason, "part", corrupt.Folder)
 	d.CountDamage(corrupt.Folder)
 	if corrupt.Folder != indexDir && d.config.Standalone {
-		return fmt.Errorf("%w: %w: no other node has the data: restore the folder from a backup", ErrDamaged, corrupt)
+		return fmt.Errorf("%w: %w: no other node has the data: restore the folder from a backup", base.ErrDamaged, corrupt)
 	}
 	subdirs := []string{storage.ImportDir, storage.StateDir}
 	switch corrupt.Folder {

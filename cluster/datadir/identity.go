@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"path/filepath"
 
+	"vertebra/cluster/base"
 	"vertebra/storage"
 	"vertebra/storage/sealed"
 )
@@ -24,9 +25,6 @@ type Identity struct {
 
 const identityKey = "identity"
 
-// ErrNoNode means that a directory is not a data directory.
-var ErrNoNode = errors.New("cluster: not a node's data folder")
-
 // ReadIdentity returns the identity of a data directory, and creates nothing. keys is nil if the directory is
 // unencrypted. It returns storage.ErrInUse if a node is running there, and ErrNoNode if there is no store.
 func ReadIdentity(dir string, keys *sealed.Keyring) (found Identity, err error) {
@@ -41,7 +39,7 @@ func ReadIdentity(dir string, keys *sealed.Keyring) (found Identity, err error) 
 func IdentityIn(log *storage.Log) (found Identity, err error) {
 	raw, err := log.Stable(identityKey)
 	if err != nil || raw == nil {
-		return found, errors.Join(ErrNoNode, err)
+		return found, errors.Join(base.ErrNoNode, err)
 	}
 	return found, json.Unmarshal(raw, &found)
 }
@@ -88,7 +86,7 @@ func ReadOn(fs storage.FS, dir string, keys *sealed.Keyring, read func(*storage.
 		return err
 	}
 	if err != nil {
-		return errors.Join(ErrNoNode, err)
+		return errors.Join(base.ErrNoNode, err)
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
 	return read(store)

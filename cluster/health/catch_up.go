@@ -1,16 +1,13 @@
 package health
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"sync/atomic"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/placement"
 )
-
-// ErrCatchingUp means that a node has started and does not yet store what its shards have committed.
-var ErrCatchingUp = errors.New("the node is catching up: stop no other node")
 
 // The numbers of consecutive statuses without a clear result after which the node is released.
 const (
@@ -54,12 +51,12 @@ func (c *CatchUp) Update(s placement.Status) (released bool) {
 		c.reason.Store(nil)
 		return true
 	}
-	reason := fmt.Errorf("%w; it is behind in %d of its shards", ErrCatchingUp, len(behind))
+	reason := fmt.Errorf("%w; it is behind in %d of its shards", base.ErrCatchingUp, len(behind))
 	c.reason.Store(&reason)
 	return false
 }
 
-// Check returns an error that wraps [ErrCatchingUp] while the node is held back.
+// Check returns an error that wraps [base.ErrCatchingUp] while the node is held back.
 func (c *CatchUp) Check() error {
 	if reason := c.reason.Load(); reason != nil {
 		return *reason

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"vertebra/cluster/base"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard/reach"
 )
@@ -203,7 +204,7 @@ func TestCatchUp(t *testing.T) {
 			held++
 		}
 		gate.Update(startingStatus()) // a released node is not held again
-		if held != c.held || errors.Is(gate.Check(), ErrCatchingUp) != (held == never) {
+		if held != c.held || errors.Is(gate.Check(), base.ErrCatchingUp) != (held == never) {
 			t.Errorf("%s: held for %d updates, want %d: %v", name, held, c.held, gate.Check())
 		}
 	}

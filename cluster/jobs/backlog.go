@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"vertebra/cluster/background"
+	"vertebra/cluster/jobs/jobapi"
 	"vertebra/cluster/shard"
 )
 
@@ -96,7 +97,7 @@ func (b *Backlogs) Run(ctx context.Context) {
 			cancel()
 		}
 		if signals := b.deliveries().tables[inWebhooks].count; signals > 0 {
-			items[WebhookWork] = signals
+			items[jobapi.WebhookWork] = signals
 		}
 		now := clock.Now()
 		b.update(items, max(0, now.Sub(last)))

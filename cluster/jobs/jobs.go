@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"vertebra/cluster/background"
+	"vertebra/cluster/jobs/jobapi"
 	"vertebra/cluster/requests"
 	"vertebra/cluster/shard"
 	"vertebra/index"
@@ -68,12 +69,12 @@ type Config struct {
 	Profiles  map[record.Table]*index.Profile
 	Documents map[record.Table]func(record.Reader, record.Record, time.Time) (index.Document, error)
 	Backfills []Backfill
-	Timers    map[record.Table]TimerFunc
-	Tasks     map[record.Table]TimerTask
-	TaskKind  func(record.Key) TaskKind
+	Timers    map[record.Table]jobapi.TimerFunc
+	Tasks     map[record.Table]jobapi.TimerTask
+	TaskKind  func(record.Key) jobapi.TaskKind
 	TaskWork  map[record.Table]background.Kind
 	Queues    []Queue
-	Outbox    *Outbox
+	Outbox    *jobapi.Outbox
 }
 
 // New creates the job manager for a node.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"vertebra/cluster/base"
+	"vertebra/cluster/jobs/jobapi"
 	"vertebra/cluster/requests"
 	"vertebra/cluster/rpc"
 	"vertebra/cluster/shard"
@@ -19,22 +20,6 @@ import (
 	"vertebra/storage"
 	"vertebra/storage/record"
 )
-
-// DeadLetter is a delivery that has permanently failed.
-type DeadLetter struct {
-	// ID names it for Resend.
-	ID string `json:"id"`
-	// To, Kind and Event are copied from the delivery.
-	To    string  `json:"to"`
-	Kind  string  `json:"kind"`
-	Event EventID `json:"event"`
-	// Since is when the delivery was queued, in Unix microseconds, and Reason is the final error.
-	Since  int64  `json:"since"`
-	Reason string `json:"reason"`
-}
-
-// ErrNoDeadLetter means that no dead letter has the given ID.
-var ErrNoDeadLetter = errors.New("cluster: no such dead letter")
 
 // OutboxRequest is an administrative request to a shard's leader. By default it lists dead letters.
 type OutboxRequest struct {
@@ -44,18 +29,18 @@ type OutboxRequest struct {
 	Replay string `json:"replay,omitempty"`
 	Since  int64  `json:"since,omitempty"`
 	// Behind is the event after which this page of the replay starts.
-	Behind EventID `json:"behind"`
+	Behind jobapi.EventID `json:"behind"`
 	// About asks for the recent events of a subject.
 	About string `json:"about,omitempty"`
 }
 
 // OutboxResponse is the response to an OutboxRequest.
 type OutboxResponse struct {
-	Letters  []DeadLetter  `json:"letters,omitempty"`
-	Events   []RecentEvent `json:"events,omitempty"`
-	Replayed int           `json:"replayed,omitempty"`
+	Letters  []jobapi.DeadLetter  `json:"letters,omitempty"`
+	Events   []jobapi.RecentEvent `json:"events,omitempty"`
+	Replayed int                  `json:"replayed,omitempty"`
 	// Behind is the cursor for the next page, or nil after the last.
-	Behind *EventID `json:"behind,omitempty"`
+	Behind *jobapi.EventID `json:"behind,omitempty"`
 	// Generation is that of the shard whose letters were listed.
 	Generation uint32 `json:"generation"`
 	// NotLeading means that the node is not the shard's leader.
@@ -64,7 +49,7 @@ type OutboxResponse struct {
 
 // DeadLetters returns up to limit dead letters from all shards. It starts again if a split or merge overlaps the
 // listing, so that no letter is missed or listed twice.
-func (a *Supervisor) DeadLetters(ctx context.Context, limit int) ([]DeadLetter, error) {
+func (a *Supervisor) DeadLetters(ctx context.Context, limit int) ([]jobapi.DeadLetter, error) {
 	clock := a.Host.Clock.Base
 	for deadline := clock.Now().Add(shard.LeaderTimeout); ; {
 		claims := a.Claims()
@@ -83,7 +68,7 @@ func (a *Supervisor) DeadLetters(ctx context.Context, limit int) ([]DeadLetter, 
 }
 
 // listDeadLetters asks each shard once. It returns shard.ErrMoved if a shard's slots differ from the node's routes.
-func (a *Supervisor) listDeadLetters(ctx context.Context, limit int) (all []DeadLetter, err error) {
+func (a *Supervisor) listDeadLetters(ctx context.Context, limit int) (all []jobapi.DeadLetter, err error) {
 	for _, s := range a.Shards() {
 		if len(all) >= limit {
 			break
@@ -103,7 +88,7 @@ func (a *Supervisor) listDeadLetters(ctx context.Context, limit int) (all []Dead
 // Replay matches the retained events since a time again, and queues the resulting deliveries for one target. It returns
 // their number.
 func (a *Supervisor) Replay(ctx context.Context, to record.Subject, since time.Time) (deliveries int, err error) {
-	for behind := (&EventID{}); behind != nil && err == nil; {
+	for behind := (&jobapi.EventID{}); behind != nil && err == nil; {
 		var some int
 		some, behind, err = a.ReplayPart(ctx, to, since, *behind)
 		deliveries += some
@@ -116,7 +101,7 @@ const ReplayTime = 2 * time.Second
 
 // ReplayPart replays one page of events after the given cursor, which starts as the zero EventID. It returns the next
 // cursor, or nil after the last page.
-func (a *Supervisor) ReplayPart(ctx context.Context, to record.Subject, since time.Time, behind EventID) (deliveries int, next *EventID, err error) {
+func (a *Supervisor) ReplayPart(ctx context.Context, to record.Subject, since time.Time, behind jobapi.EventID) (deliveries int, next *jobapi.EventID, err error) {
 	shards := a.Shards()
 	at := slices.IndexFunc(shards, func(s *shard.Shard) bool { return s.ID == behind.Shard })
 	if at < 0 && a.Claims() != nil {
@@ -127,7 +112,7 @@ func (a *Supervisor) ReplayPart(ctx context.Context, to record.Subject, since ti
 	resp, err := callOutbox(ctx, shards[at],
 		OutboxRequest{Shard: behind.Shard, Replay: string(to), Since: since.UnixMicro(), Behind: behind})
 	if next = resp.Behind; next == nil && at+1 < len(shards) {
-		next = &EventID{Shard: shards[at+1].ID}
+		next = &jobapi.EventID{Shard: shards[at+1].ID}
 	}
 	return resp.Replayed, next, err
 }
@@ -137,7 +122,7 @@ var errReaddressed = errors.New("cluster: the dead letter has a new target")
 
 // Resend moves a dead letter back into its target's queue, or into that of the target which Outbox.Readdress chooses.
 func (a *Supervisor) Resend(ctx context.Context, id string) error {
-	var d Delivery
+	var d jobapi.Delivery
 	var name string
 	err := a.changeDeadLetter(ctx, id, func(v record.Reader, letter record.Record) (_ record.Mutation, err error) {
 		if d, err = deliveryOf(letter); err != nil {
@@ -164,20 +149,20 @@ func (a *Supervisor) Resend(ctx context.Context, id string) error {
 	if err != nil {
 		return err
 	}
-	if err := a.Discard(ctx, id); !errors.Is(err, ErrNoDeadLetter) {
+	if err := a.Discard(ctx, id); !errors.Is(err, jobapi.ErrNoDeadLetter) {
 		return err
 	}
 	return nil
 }
 
 // deliveryOf returns the delivery that resends a dead letter.
-func deliveryOf(letter record.Record) (Delivery, error) {
+func deliveryOf(letter record.Record) (jobapi.Delivery, error) {
 	var stored struct {
-		Delivery
+		jobapi.Delivery
 		Target record.Subject `json:"to"`
 	}
 	if err := json.Unmarshal(letter.Body, &stored); err != nil {
-		return Delivery{}, fmt.Errorf("%w: dead letter: %w", record.ErrCorrupt, err)
+		return jobapi.Delivery{}, fmt.Errorf("%w: dead letter: %w", record.ErrCorrupt, err)
 	}
 	stored.To, stored.Resent = stored.Target, true
 	return stored.Delivery, nil
@@ -185,9 +170,9 @@ func deliveryOf(letter record.Record) (Delivery, error) {
 
 // enqueueLetter returns the mutation that adds a resent delivery to the queue under a subject.
 func (a *Supervisor) enqueueLetter(v record.Reader, under record.Subject, name string,
-	d Delivery) (record.Mutation, error) {
+	d jobapi.Delivery) (record.Mutation, error) {
 	queue := record.Key{Subject: under, Table: record.OutboxTargets}
-	return EnqueueMutation(v, queue, string(d.To), a.Host.Clock.Now(), 0, []string{name}, []Delivery{d})
+	return EnqueueMutation(v, queue, string(d.To), a.Host.Clock.Now(), 0, []string{name}, []jobapi.Delivery{d})
 }
 
 // Discard deletes a dead letter.
@@ -211,7 +196,7 @@ func (a *Supervisor) changeDeadLetter(
 			return record.Mutation{}, err
 		}
 		if !found {
-			return record.Mutation{}, ErrNoDeadLetter
+			return record.Mutation{}, jobapi.ErrNoDeadLetter
 		}
 		m, err := change(v, letter)
 		m.Reads = append(m.Reads, record.Read{Key: key, Version: letter.Version})
@@ -220,25 +205,11 @@ func (a *Supervisor) changeDeadLetter(
 	return err
 }
 
-// ReadDeadLetter decodes a record of record.DeadLetters in a shard.
-func ReadDeadLetter(id base.ShardID, found record.Record) (letter DeadLetter, err error) {
-	if err := json.Unmarshal(found.Body, &letter); err != nil {
-		return letter, fmt.Errorf("%w: dead letter: %w", storage.ErrCorrupt, err)
-	}
-	letter.ID = DeadLetterID(id, found.Key)
-	return letter, nil
-}
-
-// DeadLetterID returns the ID by which operators refer to a dead letter.
-func DeadLetterID(id base.ShardID, key record.Key) string {
-	return fmt.Sprintf("%d-%s-%s", id, base64.RawURLEncoding.EncodeToString([]byte(key.Subject)), base64.RawURLEncoding.EncodeToString([]byte(key.Rest)))
-}
-
 func (a *Supervisor) parseDeadLetterID(id string) (*shard.Shard, record.Key, error) {
 	parts := strings.SplitN(id, "-", 2)
 	number, err := strconv.ParseUint(parts[0], 10, 16)
 	if err != nil || len(parts) != 2 {
-		return nil, record.Key{}, ErrNoDeadLetter
+		return nil, record.Key{}, jobapi.ErrNoDeadLetter
 	}
 	for i := range parts[1] { // both parts may have hyphens
 		if parts[1][i] != '-' {
@@ -252,7 +223,7 @@ func (a *Supervisor) parseDeadLetterID(id string) (*shard.Shard, record.Key, err
 			return s, key, nil
 		}
 	}
-	return nil, record.Key{}, ErrNoDeadLetter
+	return nil, record.Key{}, jobapi.ErrNoDeadLetter
 }
 
 // callOutbox runs q on the shard's leader.
@@ -315,9 +286,9 @@ func (j *jobs) deadLetters(ctx context.Context, limit int) (resp OutboxResponse,
 		if err != nil || len(resp.Letters) >= limit {
 			return resp, err
 		}
-		letter, err := ReadDeadLetter(j.Replica.ID, found)
+		letter, err := jobapi.ReadDeadLetter(j.Replica.ID, found)
 		if err != nil {
-			return resp, err
+			return resp, fmt.Errorf("%w: %w", storage.ErrCorrupt, err)
 		}
 		resp.Letters = append(resp.Letters, letter)
 	}
@@ -326,7 +297,7 @@ func (j *jobs) deadLetters(ctx context.Context, limit int) (resp OutboxResponse,
 
 // replay queues a target's deliveries for one page of the events since a time, which starts after the cursor at. It
 // returns the next cursor, or nil after the last page.
-func (j *jobs) replay(ctx context.Context, to record.Subject, since int64, at EventID) (replayed int, next *EventID, err error) {
+func (j *jobs) replay(ctx context.Context, to record.Subject, since int64, at jobapi.EventID) (replayed int, next *jobapi.EventID, err error) {
 	if j.all.config.Outbox == nil {
 		return 0, nil, nil
 	}
@@ -349,7 +320,7 @@ func (j *jobs) replay(ctx context.Context, to record.Subject, since int64, at Ev
 		var lines []*targetBatch
 		if err == nil && len(events) > 0 {
 			at = events[len(events)-1].EventID
-			events = slices.DeleteFunc(events, func(e Event) bool { return e.Time < since })
+			events = slices.DeleteFunc(events, func(e jobapi.Event) bool { return e.Time < since })
 			var matched int
 			if lines, matched, err = run.match(ctx, view, events, nil); err == nil && matched < len(events) {
 				at, more = events[matched-1].EventID, true
@@ -382,7 +353,7 @@ func (j *jobs) enqueueAgain(ctx context.Context, line *targetBatch) error {
 		line.deliveries[i].Resent = true
 	}
 	for left := line.deliveries; len(left) > 0; {
-		some := nextBatch(left, DeliveryCount)
+		some := nextBatch(left, jobapi.DeliveryCount)
 		if _, err := j.enqueue(ctx, line, some); err != nil {
 			return err
 		}

@@ -3,24 +3,26 @@ package jobs
 import (
 	"slices"
 	"testing"
+
+	"vertebra/cluster/jobs/jobapi"
 )
 
 func TestDeliveryBatches(t *testing.T) {
-	small, large, unpacked := Delivery{Body: []byte("x")}, Delivery{Body: make([]byte, deliveryBody)}, Delivery{ExpandedSize: deliveryBytes - 1}
-	more := func(d Delivery) Delivery { d.More = true; return d }
+	small, large, unpacked := jobapi.Delivery{Body: []byte("x")}, jobapi.Delivery{Body: make([]byte, deliveryBody)}, jobapi.Delivery{ExpandedSize: deliveryBytes - 1}
+	more := func(d jobapi.Delivery) jobapi.Delivery { d.More = true; return d }
 	for name, c := range map[string]struct {
-		deliveries []Delivery
+		deliveries []jobapi.Delivery
 		want       int
 	}{
-		"all":                         {[]Delivery{small, more(small), small}, 3},
-		"by number":                   {slices.Repeat([]Delivery{small}, DeliveryCount+1), DeliveryCount},
-		"by size":                     {slices.Repeat([]Delivery{large}, 5), 4},
-		"by size when unpacked":       {[]Delivery{unpacked, small, small}, 2},
-		"an event is not parted":      {[]Delivery{large, large, more(large), more(large), large}, 2},
-		"unless it is more by itself": {[]Delivery{more(large), more(large), more(large), more(large), large}, 4},
+		"all":                         {[]jobapi.Delivery{small, more(small), small}, 3},
+		"by number":                   {slices.Repeat([]jobapi.Delivery{small}, jobapi.DeliveryCount+1), jobapi.DeliveryCount},
+		"by size":                     {slices.Repeat([]jobapi.Delivery{large}, 5), 4},
+		"by size when unpacked":       {[]jobapi.Delivery{unpacked, small, small}, 2},
+		"an event is not parted":      {[]jobapi.Delivery{large, large, more(large), more(large), large}, 2},
+		"unless it is more by itself": {[]jobapi.Delivery{more(large), more(large), more(large), more(large), large}, 4},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if got := len(nextBatch(c.deliveries, DeliveryCount)); got != c.want {
+			if got := len(nextBatch(c.deliveries, jobapi.DeliveryCount)); got != c.want {
 				t.Errorf("%d, want %d", got, c.want)
 			}
 		})

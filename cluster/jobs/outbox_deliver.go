@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"vertebra/cluster/base"
+	"vertebra/cluster/jobs/jobapi"
 	"vertebra/cluster/requests"
 	"vertebra/storage/record"
 )
@@ -27,7 +28,7 @@ const withheldAge = time.Second
 type recentReads struct{ sync.Map }
 
 // withhold returns the deliveries that are still permitted.
-func (j *jobs) withhold(ctx context.Context, deliveries []Delivery, reads *recentReads) (left []Delivery, err error) {
+func (j *jobs) withhold(ctx context.Context, deliveries []jobapi.Delivery, reads *recentReads) (left []jobapi.Delivery, err error) {
 	withheld := j.all.config.Outbox.Withheld
 	if withheld == nil {
 		return deliveries, nil
@@ -68,12 +69,12 @@ func (j *jobs) withhold(ctx context.Context, deliveries []Delivery, reads *recen
 }
 
 // deliverBatch commits deliveries in the target's shard, skipping those that it has already received.
-func (j *jobs) deliverBatch(ctx context.Context, to record.Subject, deliveries []Delivery) error {
+func (j *jobs) deliverBatch(ctx context.Context, to record.Subject, deliveries []jobapi.Delivery) error {
 	ctx, cancel := context.WithTimeout(ctx, DeliveryTimeout)
 	defer cancel()
 	err := j.updateTarget(ctx, to, func(v record.Reader) (record.Mutation, error) {
 		key := markKey(to, j.Replica.ID)
-		if first := slices.IndexFunc(deliveries, func(d Delivery) bool { return !d.Resent }); first >= 0 && j.claim().Generation > 0 {
+		if first := slices.IndexFunc(deliveries, func(d jobapi.Delivery) bool { return !d.Resent }); first >= 0 && j.claim().Generation > 0 {
 			key = markKey(to, deliveries[first].Event.Shard) // a queue from before a split holds the parent's events
 		}
 		mark, _, err := v.Get(key)
@@ -84,7 +85,7 @@ func (j *jobs) deliverBatch(ctx context.Context, to record.Subject, deliveries [
 		if err != nil {
 			return record.Mutation{}, err
 		}
-		fresh := slices.DeleteFunc(slices.Clone(deliveries), func(d Delivery) bool { return !d.Resent && !d.Event.after(at) })
+		fresh := slices.DeleteFunc(slices.Clone(deliveries), func(d jobapi.Delivery) bool { return !d.Resent && !d.Event.After(at) })
 		if len(fresh) == 0 {
 			return record.Mutation{}, nil
 		}
@@ -93,7 +94,7 @@ func (j *jobs) deliverBatch(ctx context.Context, to record.Subject, deliveries [
 			return record.Mutation{}, err
 		}
 		for _, d := range fresh { // a resent delivery may be ahead of pending ones, so it must not advance the mark
-			if !d.More && !d.early && !d.Resent && d.Event.after(at) {
+			if !d.More && !d.Early && !d.Resent && d.Event.After(at) {
 				at = d.Event
 			}
 		}
@@ -129,7 +130,7 @@ func (j *jobs) touch(ctx context.Context, to record.Subject) error {
 }
 
 // withHighWaterMark adds an update of the high-water mark to m.
-func withHighWaterMark(m record.Mutation, key record.Key, version uint64, at EventID) record.Mutation {
+func withHighWaterMark(m record.Mutation, key record.Key, version uint64, at jobapi.EventID) record.Mutation {
 	m.Reads = append(slices.Clip(m.Reads), record.Read{Key: key, Version: version})
 	m.Writes = append(slices.Clip(m.Writes), record.Write{Key: key, Version: version + 1, Body: appendEventID(nil, at)})
 	return m

@@ -9,11 +9,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
 	"vertebra/cluster/base"
+	"vertebra/cluster/jobs/jobapi"
 	"vertebra/cluster/shard"
 	"vertebra/consensus/pacing"
 	"vertebra/storage"
@@ -31,11 +31,6 @@ const (
 	// StuckTries is the number of consecutive errStuckAlone failures after which a delivery is dead-lettered. It is
 	// high because a shard that has just recovered may be slow.
 	StuckTries = 100
-	// DeadLetterTime is how long every dead letter is kept.
-	DeadLetterTime = 30 * 24 * time.Hour
-	// MaxDeadLetters is the number of a queue's newest dead letters that are kept for longer.
-	// Without a limit, a subscription to a missing mailbox would accumulate them forever.
-	MaxDeadLetters = 1000
 )
 
 // target is the stored retry state of a target's queue. It exists while the queue is not empty, and its timer triggers
@@ -57,17 +52,6 @@ type target struct {
 	Behind []string `json:"behind,omitempty"`
 }
 
-// QueuedDelivery is a delivery awaiting a retry.
-type QueuedDelivery struct {
-	Delivery
-	// Since is when it was queued, in Unix microseconds.
-	Since int64 `json:"since"`
-	// Reason is the final error. It is set only on dead letters.
-	Reason string `json:"reason,omitempty"`
-
-	written uint64 // the log index of its record
-}
-
 // TargetKey returns the key of a shard's retry state for a target. The queued deliveries have the same subject.
 func TargetKey(of shard.Claim, to record.Subject) record.Key {
 	sum := sha256.Sum256([]byte(to))
@@ -75,7 +59,7 @@ func TargetKey(of shard.Claim, to record.Subject) record.Key {
 }
 
 // QueueKeySuffix returns the key suffix for an event's nth delivery. The keys sort in log order.
-func QueueKeySuffix(at EventID, nth int) string {
+func QueueKeySuffix(at jobapi.EventID, nth int) string {
 	b := binary.BigEndian.AppendUint64(nil, at.Index)
 	b = storage.AppendOrdinal(b, uint64(at.Ordinal))
 	return string(binary.BigEndian.AppendUint16(b, uint16(nth)))
@@ -90,11 +74,11 @@ func (t target) write(key record.Key, version uint64) (record.Write, error) {
 
 // enqueue adds deliveries to their target's queue and returns the log index of the write. It is idempotent, because the
 // keys are derived from the event IDs.
-func (j *jobs) enqueue(ctx context.Context, line *targetBatch, deliveries []Delivery) (at uint64, err error) {
+func (j *jobs) enqueue(ctx context.Context, line *targetBatch, deliveries []jobapi.Delivery) (at uint64, err error) {
 	key, to := line.queue, line.to
 	rests := make([]string, len(deliveries))
 	for i, d := range deliveries {
-		rests[i] = QueueKeySuffix(d.Event, d.nth)
+		rests[i] = QueueKeySuffix(d.Event, d.Nth)
 	}
 	decided, err := j.all.UpdateIn(ctx, j.Replica.Shard, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
 		return EnqueueMutation(v, key, string(to), j.Replica.Clock.Now(), minTargetBackoff, rests, deliveries)
@@ -104,7 +88,7 @@ func (j *jobs) enqueue(ctx context.Context, line *targetBatch, deliveries []Deli
 
 // EnqueueMutation builds the mutation that queues deliveries. For a new queue, it schedules the first attempt after the given
 // delay. A resent delivery replaces its dead letter.
-func EnqueueMutation(v record.Reader, key record.Key, to string, now time.Time, after time.Duration, rests []string, deliveries []Delivery) (record.Mutation, error) {
+func EnqueueMutation(v record.Reader, key record.Key, to string, now time.Time, after time.Duration, rests []string, deliveries []jobapi.Delivery) (record.Mutation, error) {
 	of, version, err := readTarget(v, key)
 	if err != nil {
 		return record.Mutation{}, err
@@ -129,7 +113,7 @@ func EnqueueMutation(v record.Reader, key record.Key, to string, now time.Time, 
 			}
 			d.Resent = was.Resent
 		}
-		body, err := json.Marshal(QueuedDelivery{Delivery: d, Since: now.UnixMicro()})
+		body, err := json.Marshal(jobapi.QueuedDelivery{Delivery: d, Since: now.UnixMicro()})
 		if err != nil {
 			return record.Mutation{}, err
 		}
@@ -150,29 +134,29 @@ func readTarget(v record.Reader, key record.Key) (of target, version uint64, err
 	if err := json.Unmarshal(found.Body, &of); err != nil {
 		return of, 0, fmt.Errorf("%w: target: %w", record.ErrCorrupt, err)
 	}
-	of.Most = cmp.Or(of.Most, DeliveryCount)
+	of.Most = cmp.Or(of.Most, jobapi.DeliveryCount)
 	if of.Single {
 		of.Most, of.Single = 1, false
 	}
 	return of, found.Version, nil
 }
 
-func readDelivery(found record.Record) (d QueuedDelivery, err error) {
+func readDelivery(found record.Record) (d jobapi.QueuedDelivery, err error) {
 	if err := json.Unmarshal(found.Body, &d); err != nil {
 		return d, fmt.Errorf("%w: queued delivery: %w", record.ErrCorrupt, err)
 	}
-	d.written = found.Index
+	d.Written = found.Index
 	return d, nil
 }
 
 // QueueBatch is a batch read from the head of a queue.
 type QueueBatch struct {
 	Keys       []record.Key
-	Deliveries []QueuedDelivery
+	Deliveries []jobapi.QueuedDelivery
 }
 
-func (w QueueBatch) plain() []Delivery {
-	all := make([]Delivery, len(w.Deliveries))
+func (w QueueBatch) plain() []jobapi.Delivery {
+	all := make([]jobapi.Delivery, len(w.Deliveries))
 	for i, d := range w.Deliveries {
 		all[i] = d.Delivery
 	}
@@ -195,7 +179,7 @@ func ReadQueue(v record.Reader, key record.Key, to record.Subject, most int) (w 
 			w.Deliveries[n-1].More = true // older releases did not store More
 		}
 		w.Keys, w.Deliveries = append(w.Keys, found.Key), append(w.Deliveries, d)
-		if size += d.size(); len(w.Keys) > most || size > deliveryBytes {
+		if size += d.Size(); len(w.Keys) > most || size > deliveryBytes {
 			break
 		}
 	}
@@ -216,7 +200,7 @@ func (w QueueBatch) unchanged(v record.Reader) (same QueueBatch, err error) {
 		if err != nil {
 			return same, err
 		}
-		if there && now.Index == w.Deliveries[i].written {
+		if there && now.Index == w.Deliveries[i].Written {
 			same.Keys, same.Deliveries = append(same.Keys, k), append(same.Deliveries, w.Deliveries[i])
 		}
 	}
@@ -228,7 +212,7 @@ func (w QueueBatch) unchanged(v record.Reader) (same QueueBatch, err error) {
 var errStuckAlone = errors.New("cluster: the target's shard makes changes, but not this one")
 
 // RetryQueued is the TimerTask that delivers the first batch of a target's queue.
-func (j *jobs) RetryQueued(v record.Reader, key record.Key, _ time.Time) (Job, error) {
+func (j *jobs) RetryQueued(v record.Reader, key record.Key, _ time.Time) (jobapi.Job, error) {
 	of, _, err := readTarget(v, key)
 	if err != nil {
 		return nil, err
@@ -241,7 +225,7 @@ func (j *jobs) RetryQueued(v record.Reader, key record.Key, _ time.Time) (Job, e
 	if err != nil {
 		return nil, err
 	}
-	return func(ctx context.Context) TimerFunc {
+	return func(ctx context.Context) jobapi.TimerFunc {
 		var failed error
 		if len(first.Keys) > 0 {
 			failed = j.deliverQueued(ctx, to, first)
@@ -253,8 +237,8 @@ func (j *jobs) RetryQueued(v record.Reader, key record.Key, _ time.Time) (Job, e
 }
 
 // awaitEarlier returns a job that checks whether a queue from before a split or merge has drained.
-func (j *jobs) awaitEarlier(earlier record.Key) Job {
-	return func(ctx context.Context) TimerFunc {
+func (j *jobs) awaitEarlier(earlier record.Key) jobapi.Job {
+	return func(ctx context.Context) jobapi.TimerFunc {
 		gone := false
 		if view, err := j.all.View(ctx, earlier.Subject, base.Freshness{}); err == nil {
 			_, found, err := view.Get(earlier)
@@ -304,12 +288,12 @@ func RecordAttempt(v record.Reader, key record.Key, now time.Time, given QueueBa
 	}
 	var m record.Mutation
 	over := failed == nil
-	none := errors.Is(failed, ErrNoneDeliverable)
+	none := errors.Is(failed, jobapi.ErrNoneDeliverable)
 	of.Stuck++
 	if !errors.Is(failed, errStuckAlone) {
 		of.Stuck = 0
 	}
-	hopeless := !over && (none || errors.Is(failed, ErrUndeliverable) || errors.Is(failed, record.ErrTooLarge) ||
+	hopeless := !over && (none || errors.Is(failed, jobapi.ErrUndeliverable) || errors.Is(failed, record.ErrTooLarge) ||
 		of.Stuck >= StuckTries || !isShardFailure(failed) && given.overdue(now))
 	tried := len(given.Keys)
 	if given, err = given.unchanged(v); err != nil {
@@ -317,7 +301,7 @@ func RecordAttempt(v record.Reader, key record.Key, now time.Time, given QueueBa
 	}
 	switch {
 	case failed == nil:
-		of.Tries, of.Most = 0, min(2*of.Most, DeliveryCount)
+		of.Tries, of.Most = 0, min(2*of.Most, jobapi.DeliveryCount)
 		for _, k := range given.Keys {
 			m.Writes = append(m.Writes, record.Write{Key: k})
 		}
@@ -326,7 +310,7 @@ func RecordAttempt(v record.Reader, key record.Key, now time.Time, given QueueBa
 	case hopeless:
 		over = true
 		if none {
-			of.Most = DeliveryCount
+			of.Most = jobapi.DeliveryCount
 		}
 		if m, err = ToDeadLetters(v, key.Subject, given, failed, now); err != nil {
 			return m, err
@@ -361,55 +345,16 @@ func RecordAttempt(v record.Reader, key record.Key, now time.Time, given QueueBa
 func ToDeadLetters(
 	v record.Reader, queue record.Subject, given QueueBatch, failed error, now time.Time,
 ) (m record.Mutation, err error) {
-	letters := map[string]QueuedDelivery{}
+	letters := map[string]jobapi.QueuedDelivery{}
 	for i, d := range given.Deliveries {
 		d.Reason = failed.Error()
 		letters[given.Keys[i].Rest] = d
 	}
-	m.Writes, err = WriteDeadLetters(v, queue, letters, now)
+	m.Writes, err = jobapi.WriteDeadLetters(v, queue, letters, now)
 	for _, key := range given.Keys {
 		m.Writes = append(m.Writes, record.Write{Key: key})
 	}
 	return m, err
-}
-
-// WriteDeadLetters returns the writes that store dead letters under a subject, and evict those that are no longer kept.
-// The keys of letters are the records' Rest, and must sort by age.
-func WriteDeadLetters(
-	v record.Reader, under record.Subject, letters map[string]QueuedDelivery, now time.Time,
-) (writes []record.Write, err error) {
-	var old []record.Key
-	count := len(letters)
-	for found, err := range v.Scan(under, record.DeadLetters) {
-		if err != nil {
-			return nil, err
-		}
-		if _, replaced := letters[found.Key.Rest]; replaced {
-			continue
-		}
-		count++
-		if len(old) < DeliveryCount && now.Sub(time.UnixMicro(found.Time)) > DeadLetterTime {
-			old = append(old, found.Key)
-		}
-		if len(old) == 0 || count >= MaxDeadLetters+len(old)+DeliveryCount {
-			break
-		}
-	}
-	for _, key := range old[:min(max(count-MaxDeadLetters, 0), len(old))] {
-		writes = append(writes, record.Write{Key: key})
-	}
-	for _, rest := range slices.Sorted(maps.Keys(letters)) {
-		body, err := json.Marshal(struct {
-			QueuedDelivery
-			To string `json:"to"`
-		}{letters[rest], string(letters[rest].To)})
-		if err != nil {
-			return nil, err
-		}
-		key := record.Key{Subject: under, Table: record.DeadLetters, Rest: rest}
-		writes = append(writes, record.Write{Key: key, Version: 1, Body: body})
-	}
-	return writes, nil
 }
 
 // emptiedBy reports whether m leaves the queue empty.

@@ -3,6 +3,7 @@ package jobs
 import (
 	"context"
 
+	"vertebra/cluster/jobs/jobapi"
 	"vertebra/cluster/requests"
 	"vertebra/storage/record"
 )
@@ -13,32 +14,25 @@ const (
 	recentMost    = 100
 )
 
-// RecentEvent is an event's type and time, without its content.
-type RecentEvent struct {
-	Type string `json:"type"`
-	// Time is cluster time in microseconds since 1970.
-	Time int64 `json:"time"`
-}
-
 // RecentEvents lists the newest events about a subject, in their order: up to 100, of the last 5,000 entries of its shard.
-func (a *Supervisor) RecentEvents(ctx context.Context, about record.Subject) ([]RecentEvent, error) {
+func (a *Supervisor) RecentEvents(ctx context.Context, about record.Subject) ([]jobapi.RecentEvent, error) {
 	s := a.ShardOf(about)
 	resp, err := callOutbox(ctx, s, OutboxRequest{Shard: s.ID, About: string(about)})
 	return resp.Events, err
 }
 
-func (j *jobs) recentEvents(ctx context.Context, about record.Subject) (all []RecentEvent, err error) {
+func (j *jobs) recentEvents(ctx context.Context, about record.Subject) (all []jobapi.RecentEvent, err error) {
 	view, err := requests.LocalView(ctx, j.Replica)
 	if err != nil {
 		return nil, err
 	}
 	defer view.Close()
-	for e, err := range EventsAfter(view, j.Replica.ID, EventID{Index: max(view.Place.Index, recentEntries) - recentEntries}) {
+	for e, err := range EventsAfter(view, j.Replica.ID, jobapi.EventID{Index: max(view.Place.Index, recentEntries) - recentEntries}) {
 		if err != nil {
 			return nil, err
 		}
 		if e.Subject == about {
-			all = append(all[max(len(all)+1-recentMost, 0):], RecentEvent{e.Type, e.Time})
+			all = append(all[max(len(all)+1-recentMost, 0):], jobapi.RecentEvent{Type: e.Type, Time: e.Time})
 		}
 	}
 	return all, nil

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"vertebra/cluster/base"
+	"vertebra/cluster/jobs/jobapi"
 	"vertebra/cluster/shard"
 	"vertebra/storage/record"
 	"vertebra/storage/record/recordtest"
@@ -24,8 +25,8 @@ type memoryQueue struct {
 func newMemoryQueue(t *testing.T, n uint64) *memoryQueue {
 	q := &memoryQueue{t, recordtest.New(), TargetKey(shard.FirstClaims(1)[1], "mailbox"), time.Unix(1e9, 0)}
 	for i := range n {
-		d := Delivery{Event: EventID{Index: i + 1}}
-		q.apply(EnqueueMutation(q.shard, q.key, "mailbox", q.now, 0, []string{QueueKeySuffix(d.Event, 0)}, []Delivery{d}))
+		d := jobapi.Delivery{Event: jobapi.EventID{Index: i + 1}}
+		q.apply(EnqueueMutation(q.shard, q.key, "mailbox", q.now, 0, []string{QueueKeySuffix(d.Event, 0)}, []jobapi.Delivery{d}))
 	}
 	return q
 }
@@ -39,7 +40,7 @@ func (q *memoryQueue) apply(m record.Mutation, err error) {
 }
 
 // attempt advances to the next attempt and records its result. It returns false if the queue has drained.
-func (q *memoryQueue) attempt(deliver func([]Delivery) error) bool {
+func (q *memoryQueue) attempt(deliver func([]jobapi.Delivery) error) bool {
 	state, version, err := readTarget(q.shard, q.key)
 	if err == nil && version == 0 {
 		return false
@@ -71,9 +72,9 @@ func TestQueueIsolatesUndeliverableEvents(t *testing.T) {
 		var delivered []uint64
 		q := newMemoryQueue(t, 6)
 		for range 30 {
-			q.attempt(func(batch []Delivery) error {
-				if slices.ContainsFunc(batch, func(d Delivery) bool { return isBad(d.Event.Index) }) {
-					return ErrUndeliverable
+			q.attempt(func(batch []jobapi.Delivery) error {
+				if slices.ContainsFunc(batch, func(d jobapi.Delivery) bool { return isBad(d.Event.Index) }) {
+					return jobapi.ErrUndeliverable
 				}
 				for _, d := range batch {
 					delivered = append(delivered, d.Event.Index)
@@ -99,7 +100,7 @@ func TestQueueRetrySchedule(t *testing.T) {
 		q := newMemoryQueue(t, 1)
 		for i, seconds := range want {
 			previous := q.now
-			q.attempt(func([]Delivery) error { return failure })
+			q.attempt(func([]jobapi.Delivery) error { return failure })
 			if got := q.now.Sub(previous); got != seconds*time.Second {
 				t.Errorf("%v: attempt %d after %v, want %v", failure, i, got, seconds*time.Second)
 			}
@@ -115,7 +116,7 @@ func TestOverdueDeliverySurvivesShardOutage(t *testing.T) {
 			t.Fatal(err)
 		}
 		q.apply(RecordAttempt(q.shard, q.key, q.now.Add(MaxRetryAge+time.Second), batch, failure))
-		retried := q.attempt(func([]Delivery) error { return nil })
+		retried := q.attempt(func([]jobapi.Delivery) error { return nil })
 		if dead := q.deadLetters(); len(dead) != want || retried != (want == 0) {
 			t.Errorf("%v: dead letters %v, retried %v", failure, dead, retried)
 		}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"vertebra/cluster/base"
+	"vertebra/cluster/jobs/jobapi"
 	"vertebra/cluster/requests"
 	"vertebra/cluster/shard"
 	"vertebra/consensus/pacing"
@@ -29,11 +30,11 @@ import (
 type OutboxRun struct {
 	Jobs         *jobs
 	term         uint64
-	claim        shard.Claim // owner of the cursor and queues; a split starts new ones
-	cursor       EventID     // last event processed
-	version      uint64      // of the stored cursor
-	replays      bool        // also read the already delivered events of absorbed shards
-	CursorLoaded bool        // the stored cursor has been loaded
+	claim        shard.Claim    // owner of the cursor and queues; a split starts new ones
+	cursor       jobapi.EventID // last event processed
+	version      uint64         // of the stored cursor
+	replays      bool           // also read the already delivered events of absorbed shards
+	CursorLoaded bool           // the stored cursor has been loaded
 	// waits is the log index of the last enqueue. An older view would miss that queue and deliver later events first,
 	// after which the queued ones would be dropped as duplicates.
 	waits uint64
@@ -46,7 +47,7 @@ type OutboxRun struct {
 	// crowded reports that the last round was long and left events waiting. searched is the last event that expedite
 	// has examined.
 	crowded  bool
-	searched EventID
+	searched jobapi.EventID
 }
 
 // downShards is a circuit breaker for shards that have just failed a delivery. It avoids a separate timeout for each of
@@ -206,9 +207,9 @@ func (o *OutboxRun) Round(ctx context.Context) (more bool, at uint64, err error)
 }
 
 // advance moves the cursor past an event, and saves it immediately if anything was delivered.
-func (o *OutboxRun) advance(ctx context.Context, to EventID, delivered bool) error {
+func (o *OutboxRun) advance(ctx context.Context, to jobapi.EventID, delivered bool) error {
 	if shard.Asserts {
-		shard.Assert(to.after(o.cursor), "the outbox's cursor only moves forward")
+		shard.Assert(to.After(o.cursor), "the outbox's cursor only moves forward")
 	}
 	o.cursor = to
 	if o.unsaved.IsZero() {
@@ -261,13 +262,13 @@ func (o *OutboxRun) LoadCursor(view *requests.View) error {
 }
 
 // read returns a batch of events after the cursor, and whether the view has more.
-func (o *OutboxRun) read(view *requests.View) (events []Event, more bool, err error) {
+func (o *OutboxRun) read(view *requests.View) (events []jobapi.Event, more bool, err error) {
 	size := 0
 	for e, err := range EventsAfter(view, o.Jobs.Replica.ID, o.cursor) {
 		if err != nil {
 			return nil, false, err
 		}
-		if !o.replays && e.origin() != e.EventID {
+		if !o.replays && originOf(e.EventID) != e.EventID {
 			continue
 		}
 		if len(events) == OutboxEvents || size > outboxBytes {
@@ -281,7 +282,7 @@ func (o *OutboxRun) read(view *requests.View) (events []Event, more bool, err er
 // targetBatch holds one round's deliveries to one target, in order.
 type targetBatch struct {
 	to         record.Subject
-	deliveries []Delivery
+	deliveries []jobapi.Delivery
 	queue      record.Key // key of the target's retry state
 	queued     bool       // the deliveries must go through the queue
 	waits      uint64     // log index of the last enqueue
@@ -291,7 +292,7 @@ type targetBatch struct {
 // match matches events until their deliveries reach outboxBytes. It returns the deliveries by target and the number of
 // events matched. If only is set, it ignores other targets.
 func (o *OutboxRun) match(
-	ctx context.Context, view *requests.View, events []Event, only map[record.Subject]bool,
+	ctx context.Context, view *requests.View, events []jobapi.Event, only map[record.Subject]bool,
 ) (lines []*targetBatch, matched int, err error) {
 	if err := o.Jobs.all.AwaitControl(ctx); err != nil {
 		return nil, 0, err
@@ -305,7 +306,8 @@ func (o *OutboxRun) match(
 				return nil, 0, err
 			}
 		}
-		deliveries, err := o.Jobs.all.config.Outbox.Match(of, Event{e.origin(), e.Time, e.Event, o.replays})
+		original := jobapi.Event{EventID: originOf(e.EventID), Time: e.Time, Event: e.Event, Replayed: o.replays}
+		deliveries, err := o.Jobs.all.config.Outbox.Match(of, original)
 		if of != view {
 			of.Close()
 		}
@@ -328,10 +330,10 @@ func (o *OutboxRun) match(
 				}
 				by[d.To], lines = line, append(lines, line)
 			}
-			d.Event, d.Resent, d.More, d.nth = e.EventID, false, false, 0
+			d.Event, d.Resent, d.More, d.Nth = e.EventID, false, false, 0
 			if last := len(line.deliveries) - 1; last >= 0 && line.deliveries[last].Event == d.Event {
 				line.deliveries[last].More = true
-				d.nth = line.deliveries[last].nth + 1
+				d.Nth = line.deliveries[last].Nth + 1
 			}
 			line.deliveries = append(line.deliveries, d)
 		}
@@ -373,7 +375,7 @@ const lateDelivery = 5 * time.Second
 func (o *OutboxRun) deliverOrQueue(ctx context.Context, line *targetBatch, reads *recentReads) error {
 	j := o.Jobs
 	late := j.Replica.Clock.Now().Sub(time.UnixMicro(line.since)) > lateDelivery
-	if !line.queued && (late || slices.ContainsFunc(line.deliveries, func(d Delivery) bool { return d.NeedsCheck })) {
+	if !line.queued && (late || slices.ContainsFunc(line.deliveries, func(d jobapi.Delivery) bool { return d.NeedsCheck })) {
 		may, err := j.withhold(ctx, line.deliveries, reads)
 		line.queued = err != nil
 		if err == nil {
@@ -383,7 +385,7 @@ func (o *OutboxRun) deliverOrQueue(ctx context.Context, line *targetBatch, reads
 	left := o.deliverDirectly(ctx, line)
 	j.outbox.delivered.Add(uint64(len(line.deliveries)))
 	for len(left) > 0 {
-		some := nextBatch(left, DeliveryCount)
+		some := nextBatch(left, jobapi.DeliveryCount)
 		at, err := j.enqueue(ctx, line, some)
 		if err != nil {
 			return fmt.Errorf("queueing a delivery: %w", err)
@@ -396,11 +398,11 @@ func (o *OutboxRun) deliverOrQueue(ctx context.Context, line *targetBatch, reads
 }
 
 // deliverDirectly delivers batches until one fails or DeliveryTimeout has passed, and returns the remainder.
-func (o *OutboxRun) deliverDirectly(ctx context.Context, line *targetBatch) (left []Delivery) {
+func (o *OutboxRun) deliverDirectly(ctx context.Context, line *targetBatch) (left []jobapi.Delivery) {
 	j, left := o.Jobs, line.deliveries
 	shard, began := j.all.ShardOf(line.to).ID, j.Replica.Clock.Base.Now()
 	for len(left) > 0 && !line.queued && !o.down.is(shard, j.Replica.Clock.Base.Now()) && j.Replica.Clock.Base.Now().Sub(began) < DeliveryTimeout {
-		some := nextBatch(left, DeliveryCount)
+		some := nextBatch(left, jobapi.DeliveryCount)
 		if err := j.deliverBatch(ctx, line.to, some); err != nil {
 			if isShardFailure(err) {
 				o.down.note(shard, j.Replica.Clock.Base.Now())
@@ -408,7 +410,7 @@ func (o *OutboxRun) deliverDirectly(ctx context.Context, line *targetBatch) (lef
 			j.Replica.Host.Log.Warn("delivery failed; queueing it for retry", "shard", j.Replica.ID, "target", line.to, "error", err)
 			return left
 		}
-		if !some[0].early {
+		if !some[0].Early {
 			j.all.Outbox.given.Add(float64(len(some)))
 		}
 		left = left[len(some):]
@@ -425,10 +427,10 @@ func isShardFailure(err error) bool {
 
 // nextBatch returns the longest prefix that fits in one transaction. It ends at an event boundary, the granularity of a
 // high-water mark, unless the first event alone is too large.
-func nextBatch(deliveries []Delivery, most int) []Delivery {
+func nextBatch(deliveries []jobapi.Delivery, most int) []jobapi.Delivery {
 	size, whole := 0, 0
 	for i := range deliveries {
-		if size += deliveries[i].size(); i > 0 && (i >= most || size > deliveryBytes) {
+		if size += deliveries[i].Size(); i > 0 && (i >= most || size > deliveryBytes) {
 			return deliveries[:cmp.Or(whole, i)]
 		}
 		if !deliveries[i].More {
@@ -442,7 +444,7 @@ func nextBatch(deliveries []Delivery, most int) []Delivery {
 var errMoved = errors.New("cluster: another leader advanced the outbox cursor")
 
 // storeCursor stores the cursor. It owns o.version until its result has been received.
-func (o *OutboxRun) storeCursor(ctx context.Context, to EventID) error {
+func (o *OutboxRun) storeCursor(ctx context.Context, to jobapi.EventID) error {
 	key := o.cursorKey()
 	version := o.version
 	_, err := o.Jobs.all.UpdateIn(ctx, o.Jobs.Replica.Shard, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
@@ -470,7 +472,7 @@ func (o *OutboxRun) Trim(ctx context.Context) error {
 	j := o.Jobs
 	keep := j.all.config.Outbox.Keep
 	if keep == 0 {
-		keep = DefaultKeep
+		keep = jobapi.DefaultKeep
 	}
 	oldest := j.Replica.Clock.Now().Add(-keep).UnixMicro()
 	view, err := requests.LocalView(ctx, j.Replica)
@@ -479,11 +481,11 @@ func (o *OutboxRun) Trim(ctx context.Context) error {
 	}
 	defer view.Close()
 	floor, looked := uint64(0), 0
-	for e, err := range EventsAfter(view, j.Replica.ID, EventID{}) {
+	for e, err := range EventsAfter(view, j.Replica.ID, jobapi.EventID{}) {
 		if err != nil {
 			return err
 		}
-		if looked++; e.Time >= oldest || e.after(o.cursor) && e.origin() == e.EventID || looked > trimScanLimit {
+		if looked++; e.Time >= oldest || e.After(o.cursor) && originOf(e.EventID) == e.EventID || looked > trimScanLimit {
 			floor = min(floor, e.Index-1) // after a merge an older event may have the same index
 			break
 		}
@@ -496,14 +498,14 @@ func (o *OutboxRun) Trim(ctx context.Context) error {
 	return err
 }
 
-func appendEventID(b []byte, at EventID) []byte {
+func appendEventID(b []byte, at jobapi.EventID) []byte {
 	return binary.AppendUvarint(binary.AppendUvarint(b, at.Index), uint64(at.Ordinal))
 }
 
 // decodeEventID is the inverse of appendEventID. Empty input means the position before the first event.
-func decodeEventID(b []byte) (at EventID, err error) {
+func decodeEventID(b []byte) (at jobapi.EventID, err error) {
 	if len(b) == 0 {
-		return EventID{Ordinal: -1}, nil
+		return jobapi.EventID{Ordinal: -1}, nil
 	}
 	index, n := binary.Uvarint(b)
 	if n <= 0 {
@@ -513,5 +515,5 @@ func decodeEventID(b []byte) (at EventID, err error) {
 	if m <= 0 || n+m != len(b) {
 		return at, fmt.Errorf("%w: place of an event", record.ErrCorrupt)
 	}
-	return EventID{Index: index, Ordinal: int(ordinal)}, nil
+	return jobapi.EventID{Index: index, Ordinal: int(ordinal)}, nil
 }

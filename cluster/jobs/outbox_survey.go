@@ -9,6 +9,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"vertebra/cluster/jobs/jobapi"
 	"vertebra/cluster/requests"
 	"vertebra/storage"
 	"vertebra/storage/record"
@@ -22,9 +23,6 @@ const (
 	// notedLag is the lag from which the status reports a queue.
 	notedLag = time.Hour
 )
-
-// WebhookWork names the tasks and the backlog of webhooks.
-const WebhookWork = "webhooks"
 
 // The places in which a delivery can wait, as indexes of surveyedTables.
 const (
@@ -82,7 +80,7 @@ func (j *jobs) noteDeliveryChanges(index uint64, c *record.Command) {
 			j.outbox.survey.changed[place].Store(index)
 		}
 		if place == inWebhooks && written > 0 && j.Replica.Established() { // its entries are only ever deleted
-			j.all.Backlogs.noteDone(WebhookWork, written)
+			j.all.Backlogs.noteDone(jobapi.WebhookWork, written)
 		}
 	}
 }
@@ -194,5 +192,5 @@ func (m *outboxMetrics) collectSurveys(to chan<- prometheus.Metric, b *Backlogs)
 	tables, now := b.deliveries().tables, b.host.Clock.Now()
 	to <- prometheus.MustNewConstMetric(m.letters, prometheus.GaugeValue, float64(tables[inLetters].count))
 	to <- prometheus.MustNewConstMetric(m.lag, prometheus.GaugeValue, tables[inRetries].lag(now).Seconds(), "retries")
-	to <- prometheus.MustNewConstMetric(m.lag, prometheus.GaugeValue, tables[inWebhooks].lag(now).Seconds(), WebhookWork)
+	to <- prometheus.MustNewConstMetric(m.lag, prometheus.GaugeValue, tables[inWebhooks].lag(now).Seconds(), jobapi.WebhookWork)
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"vertebra/cluster/base"
+	"vertebra/cluster/jobs/jobapi"
 	"vertebra/cluster/requests"
 	"vertebra/storage/record"
 )
@@ -31,7 +32,7 @@ func (o *OutboxRun) expedite(ctx context.Context) error {
 			return err
 		}
 		for i := range line.deliveries {
-			line.deliveries[i].early = true
+			line.deliveries[i].Early = true
 		}
 		o.deliverDirectly(ctx, line)
 		return nil
@@ -48,7 +49,7 @@ func (o *OutboxRun) matchUrgent(ctx context.Context) ([]*targetBatch, error) {
 	if view.Place.Index < o.waits || o.Jobs.homeIn(view.State()) != o.claim {
 		return nil, base.ErrNotLeader // the view may lack a queue
 	}
-	if o.cursor.after(o.searched) {
+	if o.cursor.After(o.searched) {
 		o.searched = o.cursor
 	}
 	urgent, last, err := o.search(view, o.searched, o.Jobs.all.config.Outbox.Urgent)
@@ -74,14 +75,14 @@ func (o *OutboxRun) matchUrgent(ctx context.Context) ([]*targetBatch, error) {
 	if err != nil {
 		return nil, err
 	}
-	related = slices.DeleteFunc(related, func(e Event) bool { return e.after(urgent[len(urgent)-1].EventID) })
+	related = slices.DeleteFunc(related, func(e jobapi.Event) bool { return e.After(urgent[len(urgent)-1].EventID) })
 	lines, _, err = o.match(ctx, view, related, targets)
 	return lines, err
 }
 
 // search returns the wanted events after a position, and the last event that it examined.
-func (o *OutboxRun) search(view *requests.View, at EventID, wanted func(record.Event) bool) ([]Event, EventID, error) {
-	var found []Event
+func (o *OutboxRun) search(view *requests.View, at jobapi.EventID, wanted func(record.Event) bool) ([]jobapi.Event, jobapi.EventID, error) {
+	var found []jobapi.Event
 	examined, size := 0, 0
 	for e, err := range EventsAfter(view, o.Jobs.Replica.ID, at) {
 		if err != nil {
@@ -92,7 +93,7 @@ func (o *OutboxRun) search(view *requests.View, at EventID, wanted func(record.E
 		}
 		examined++
 		at = e.EventID
-		if e.origin() == e.EventID && wanted(e.Event) {
+		if originOf(e.EventID) == e.EventID && wanted(e.Event) {
 			found = append(found, e)
 			size += len(e.Body)
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"vertebra/cluster/base"
+	"vertebra/cluster/jobs/jobapi"
 	"vertebra/cluster/rpc"
 	"vertebra/cluster/shard"
 	"vertebra/consensus/pacing"
@@ -16,9 +17,6 @@ import (
 
 // drainTime limits how long a clock change waits for timers, in case a timer keeps rescheduling itself as already due.
 const drainTime = time.Minute
-
-// ErrTimersLeft means that due timers remained when the wait timed out.
-var ErrTimersLeft = errors.New("cluster: timers that are due have not all run")
 
 // RunTimers blocks until all timers due at the time of the call have run on every shard, including any that they set
 // for that time or earlier. It does not wait for timers that have failed repeatedly or for jobs that take more than a
@@ -59,7 +57,7 @@ func (a *Supervisor) runTimers(ctx context.Context) (ran bool, err error) {
 	for {
 		ran, err = a.runTimersUpTo(ctx, a.Host.Clock.Now())
 		if err != nil && ctx.Err() != nil {
-			return ran, fmt.Errorf("%w: %w", ErrTimersLeft, err)
+			return ran, fmt.Errorf("%w: %w", jobapi.ErrTimersLeft, err)
 		}
 		if !errors.Is(err, errClockSetBack) {
 			return ran, err

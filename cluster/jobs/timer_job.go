@@ -9,22 +9,13 @@ import (
 	"sync"
 
 	"vertebra/cluster/background"
+	"vertebra/cluster/jobs/jobapi"
 	"vertebra/cluster/requests"
 	"vertebra/storage/record"
 )
 
-// ErrLater is returned by a TimerTask to be called again shortly. It does not count as a failure.
-var ErrLater = errors.New("cluster: the task is not to be begun yet")
-
-// TaskKind is a class of jobs with its own concurrency limit per shard, so that a slow class cannot starve the others.
-type TaskKind struct {
-	Name string
-	// MaxConcurrent is the limit on concurrent jobs per shard; 0 means 64.
-	MaxConcurrent int
-}
-
 // task returns the table's TimerTask, or nil.
-func (j *jobs) task(table record.Table) TimerTask {
+func (j *jobs) task(table record.Table) jobapi.TimerTask {
 	if table == record.OutboxTargets && j.all.config.Outbox != nil {
 		return j.RetryQueued
 	}
@@ -80,7 +71,7 @@ func (t *timerRun) runTransaction(ctx context.Context, kind background.Kind, of 
 	})
 }
 
-func (t *timerRun) prepare(ctx context.Context, of timer, task TimerTask) (Job, error) {
+func (t *timerRun) prepare(ctx context.Context, of timer, task jobapi.TimerTask) (jobapi.Job, error) {
 	ctx, cancel := context.WithTimeout(ctx, timerTimeout)
 	defer cancel()
 	view, err := requests.LocalView(ctx, t.jobs.Replica)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"vertebra/cluster/background"
+	"vertebra/cluster/jobs/jobapi"
 	"vertebra/cluster/requests"
 	"vertebra/consensus/pacing"
 	"vertebra/storage"
@@ -232,10 +233,10 @@ func (t *timerRun) collect(ctx context.Context) {
 		switch {
 		case each.err == nil:
 			t.parked.finish(each.timer, now)
-			if !j.all.config.isQueue(l.id.table) && l.id.name != WebhookWork { // their entries count instead
+			if !j.all.config.isQueue(l.id.table) && l.id.name != jobapi.WebhookWork { // their entries count instead
 				j.all.Backlogs.noteDone(l.backlogName(), 1)
 			}
-		case errors.Is(each.err, ErrLater):
+		case errors.Is(each.err, jobapi.ErrLater):
 			t.parked.rest(each.timer, now, parkedLater)
 		case ctx.Err() == nil:
 			t.parked.park(each.timer, now)
@@ -257,7 +258,7 @@ var errTimerObsolete = errors.New("cluster: the timer is over")
 
 // commitTimer runs a timer's rule as a transaction. A rule that asks to run again at once sets its timer to now, which
 // postpones nothing within the microsecond in which the timer was due. It is then repeated in the next one.
-func (j *jobs) commitTimer(ctx context.Context, of timer, rule TimerFunc) error {
+func (j *jobs) commitTimer(ctx context.Context, of timer, rule jobapi.TimerFunc) error {
 	onTheDot := j.Replica.Clock.Now().UnixMicro() == of.due
 	err := j.tryTimer(ctx, of, rule)
 	if onTheDot && errors.Is(err, errStillDue) {
@@ -267,7 +268,7 @@ func (j *jobs) commitTimer(ctx context.Context, of timer, rule TimerFunc) error 
 	return err
 }
 
-func (j *jobs) tryTimer(ctx context.Context, of timer, rule TimerFunc) error {
+func (j *jobs) tryTimer(ctx context.Context, of timer, rule jobapi.TimerFunc) error {
 	ctx, cancel := context.WithTimeout(ctx, timerTimeout)
 	defer cancel()
 	fired := false

@@ -8,6 +8,7 @@ import (
 
 	"vertebra/cluster/backup"
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/backup/objstore"
 	"vertebra/cluster/base"
 	"vertebra/cluster/control"
 	"vertebra/storage"
@@ -81,7 +82,7 @@ func (r SurvivingState) BehindArchive(
 	}
 	newest, err := new(LaterChanges).newestOf(ctx, a, r.Cluster)
 	if err == nil && newest.Cut.Time.IsZero() {
-		err = archive.ErrDamaged
+		err = objstore.ErrDamaged
 	}
 	var behind []base.ShardID
 	for _, s := range r.Shards {

@@ -3,7 +3,7 @@ package recovery_test
 import (
 	"testing"
 
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/recovery"
 	"vertebra/storage/record"
@@ -40,7 +40,7 @@ func TestARewrittenVersionRemembersThatItPrecedesALoss(t *testing.T) {
 			{"a rewrite of the new version", rewrite(subject), false},
 		} {
 			Update(t, n, subject, record.RequestID{}, step.change)
-			view, err := n.View(t.Context(), subject, cluster.Freshness{})
+			view, err := n.View(t.Context(), subject, base.Freshness{})
 			NoError(t, err)
 			rec, _, err := view.Get(PatientKey(subject))
 			view.Close()

@@ -80,7 +80,7 @@ func RecoverOn(ctx context.Context, fs storage.FS, dir string, keys *sealed.Keyr
 	}
 	holdings := datadir.Holdings{}
 	if raw, err := store.Log(0).Stable(datadir.HoldingsKey); err != nil || len(raw) > 0 && json.Unmarshal(raw, &holdings) != nil {
-		return errors.Join(err, fmt.Errorf("%w: the list of its replicas", datadir.ErrDamaged))
+		return errors.Join(err, fmt.Errorf("%w: the list of its replicas", base.ErrDamaged))
 	}
 	for id := range holdings { // a shard without a state was merged; the node erases its log at startup
 		holdings[id] = datadir.Holding{How: datadir.Erasing}

@@ -42,7 +42,7 @@ func RecoverShards(
 	}
 	log := store.Log(0)
 	if by, err := log.Stable(control.BarredStableKey); err != nil || len(by) > 0 {
-		return errors.Join(err, control.ErrRemoved)
+		return errors.Join(err, base.ErrRemoved)
 	}
 	holdings := datadir.Holdings{}
 	raw, err := log.Stable(datadir.HoldingsKey)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/datadir"
 	"vertebra/cluster/placement"
@@ -24,7 +25,7 @@ func awaitRemoval(t *testing.T, n *cluster.Node) {
 	t.Helper()
 	select {
 	case err := <-n.Failed():
-		if !errors.Is(err, cluster.ErrRemoved) {
+		if !errors.Is(err, base.ErrRemoved) {
 			t.Fatalf("%s ended with %v", n.Identity().Node, err)
 		}
 	case <-time.After(time.Minute):
@@ -60,7 +61,7 @@ func TestFormerClusterIsBarred(t *testing.T) {
 		AwaitReady(t, one)
 		for _, was := range nodes[1:] {
 			awaitRemoval(t, MustResume(t, was, one))
-			if _, err := Resume(t, was); !errors.Is(err, cluster.ErrRemoved) {
+			if _, err := Resume(t, was); !errors.Is(err, base.ErrRemoved) {
 				t.Errorf("%s starts again: %v", was.Identity().Node, err)
 			}
 		}
@@ -96,11 +97,11 @@ func TestRecoverShards(t *testing.T) {
 				}
 				return all
 			}
-			recoverShard := func(id cluster.ShardID, givenUp []string, refusal string) {
+			recoverShard := func(id base.ShardID, givenUp []string, refusal string) {
 				t.Helper()
 				n := byID[left[id]]
 				_ = n.Close()
-				err := recovery.RecoverShards(t.Context(), n.Config().Dir, nil, []cluster.ShardID{id}, givenUp)
+				err := recovery.RecoverShards(t.Context(), n.Config().Dir, nil, []base.ShardID{id}, givenUp)
 				if (err == nil) != (refusal == "") || err != nil && !strings.Contains(err.Error(), refusal) {
 					t.Fatalf("shard %d: %v, want %q", id, err, refusal)
 				}
@@ -144,16 +145,16 @@ func TestRecoverShards(t *testing.T) {
 
 // fatalPair returns two nodes that are the majority of some shard, including or excluding the control group, and the
 // surviving voter of each such shard.
-func fatalPair(t *testing.T, placed placement.Placement, control bool) (lost []string, left map[cluster.ShardID]string) {
+func fatalPair(t *testing.T, placed placement.Placement, control bool) (lost []string, left map[base.ShardID]string) {
 	for a := range 5 {
 		for b := range a {
-			lost, left = []string{fmt.Sprint("n", a+1), fmt.Sprint("n", b+1)}, map[cluster.ShardID]string{}
+			lost, left = []string{fmt.Sprint("n", a+1), fmt.Sprint("n", b+1)}, map[base.ShardID]string{}
 			for _, s := range placed.Shards {
 				rest := slices.DeleteFunc(slices.Clone(placed.ReplicasOf(s.ID)), func(r placement.Replica) bool {
 					return r.Role != placement.Voter || slices.Contains(lost, r.Server.Node)
 				})
 				if len(rest) == 1 {
-					left[cluster.ShardID(s.ID)] = rest[0].Server.Node
+					left[base.ShardID(s.ID)] = rest[0].Server.Node
 				}
 			}
 			if _, hit := left[0]; hit == control && len(left) > 0 {

@@ -11,6 +11,7 @@ import (
 	"vertebra/cluster"
 	"vertebra/cluster/backup"
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/datadir"
 	"vertebra/cluster/placement"
@@ -129,7 +130,7 @@ func TestRecoverResumes(t *testing.T) {
 
 func TestRecoverRejectsIncompleteDirectory(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
-		if err := recovery.Recover(t.Context(), t.TempDir(), nil); !errors.Is(err, cluster.ErrNoNode) {
+		if err := recovery.Recover(t.Context(), t.TempDir(), nil); !errors.Is(err, base.ErrNoNode) {
 			t.Errorf("an empty folder: %v", err)
 		}
 		last, _ := LoseTwo(t, 5)

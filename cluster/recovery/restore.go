@@ -17,6 +17,7 @@ import (
 
 	"vertebra/cluster/backup"
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/backup/objstore"
 	"vertebra/cluster/base"
 	"vertebra/cluster/control"
 	"vertebra/cluster/datadir"
@@ -204,7 +205,7 @@ func chainsOf(
 	ctx context.Context, a *archive.Archive, m archive.Moment, shards []archive.ShardCut,
 ) (chains []archive.Contents, err error) {
 	if m.Cut.Version > versions.Newest {
-		return nil, fmt.Errorf("%w: the backup is of cluster version %d, and this build knows %d", archive.ErrNewer, m.Cut.Version, versions.Newest)
+		return nil, fmt.Errorf("%w: the backup is of cluster version %d, and this build knows %d", objstore.ErrNewer, m.Cut.Version, versions.Newest)
 	}
 	for _, s := range shards {
 		chain, err := a.Cluster(m.Backup.Cluster).Chain(s.Chain).Contents(ctx)
@@ -399,7 +400,7 @@ func ReadAsOf(
 ) (err error) {
 	at := slices.IndexFunc(m.Cut.Shards, func(s archive.ShardCut) bool { return s.Low <= subject.Slot() && subject.Slot() <= s.High })
 	if at < 0 {
-		return fmt.Errorf("%w: the cut has no shard with slot %d", archive.ErrDamaged, subject.Slot())
+		return fmt.Errorf("%w: the cut has no shard with slot %d", objstore.ErrDamaged, subject.Slot())
 	}
 	chains, err := chainsOf(ctx, a, m, m.Cut.Shards[at:at+1])
 	if err != nil {

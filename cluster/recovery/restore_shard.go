@@ -92,7 +92,7 @@ func (r ShardRestoreOptions) check(
 ) (chain archive.Contents, cut archive.ShardCut, err error) {
 	log := store.Log(0)
 	if by, err := log.Stable(control.BarredStableKey); err != nil || len(by) > 0 {
-		return chain, cut, errors.Join(err, control.ErrRemoved)
+		return chain, cut, errors.Join(err, base.ErrRemoved)
 	}
 	if r.Shard == 0 || surviving.Shards[0].Missing {
 		return chain, cut, errors.New("the control group cannot be restored alone, and must be present in the data directory")

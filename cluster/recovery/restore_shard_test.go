@@ -8,6 +8,7 @@ import (
 	"vertebra/cluster"
 	"vertebra/cluster/backup"
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/recovery"
@@ -25,19 +26,19 @@ func TestRestoreShard(t *testing.T) {
 		Settle(t, nodes[0])
 		TakeBackup(t, nodes[0], backup.Job{Archive: location})
 		placed := nodes[0].Control().Directory.Load().Placement
-		voter := func(id cluster.ShardID) *cluster.Node {
+		voter := func(id base.ShardID) *cluster.Node {
 			replicas := placed.ReplicasOf(placement.ShardID(id))
 			of := replicas[slices.IndexFunc(replicas, func(r placement.Replica) bool { return r.Role == placement.Voter })]
 			return nodes[slices.IndexFunc(nodes, func(n *cluster.Node) bool { return n.Identity().Node == of.Server.Node })]
 		}
-		id := cluster.ShardID(1)
+		id := base.ShardID(1)
 		for voter(id) == voter(0) {
 			id++
 		}
 		lost, witness := voter(id), voter(0)
 		host := nodes[slices.IndexFunc(nodes, func(n *cluster.Node) bool { return n != lost && n != witness })]
-		var gone []cluster.ShardID
-		for other := range cluster.ShardID(len(witness.Table().Shards())) {
+		var gone []base.ShardID
+		for other := range base.ShardID(len(witness.Table().Shards())) {
 			if voter(other) == lost {
 				gone = append(gone, other)
 			}
@@ -50,7 +51,7 @@ func TestRestoreShard(t *testing.T) {
 
 		a := OpenArchive(t, location, nil)
 		moment := RestoreOptionsFor(t, a, archive.Choice{}).Moment
-		restore := func(id cluster.ShardID, m archive.Moment, refusal string) {
+		restore := func(id base.ShardID, m archive.Moment, refusal string) {
 			t.Helper()
 			err := recovery.RestoreShard(t.Context(), recovery.ShardRestoreOptions{Archive: a, Moment: m, Shard: id, Dir: host.Config().Dir})
 			if (err == nil) != (refusal == "") || err != nil && !strings.Contains(err.Error(), refusal) {
@@ -80,7 +81,7 @@ func TestRestoreShard(t *testing.T) {
 		AwaitReady(t, host)
 		Settle(t, witness)
 		CheckAllPatients(t, []*cluster.Node{witness, host}, people)
-		if body, _ := Get(t, host, later, cluster.Freshness{}); body != "kept|york" {
+		if body, _ := Get(t, host, later, base.Freshness{}); body != "kept|york" {
 			t.Errorf("another shard has %q", body)
 		}
 		Populate(t, witness, 2*people)

@@ -264,7 +264,7 @@ func FinishRestore(
 	own := slices.Sorted(maps.Keys(share.Sums))
 	for _, id := range own {
 		if store.LookupShard(storage.ShardID(id)) == nil {
-			return fmt.Errorf("%w: the restored shard %d is missing: empty the data directory", datadir.ErrDamaged, id)
+			return fmt.Errorf("%w: the restored shard %d is missing: empty the data directory", base.ErrDamaged, id)
 		}
 	}
 	var changes control.FoundingChanges

@@ -17,6 +17,7 @@ import (
 	"vertebra/cluster"
 	"vertebra/cluster/backup"
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/datadir"
 	"vertebra/cluster/faultpoint"
@@ -181,7 +182,7 @@ type dataReads struct {
 }
 
 func (d dataReads) Get(ctx context.Context, name string) ([]byte, error) {
-	var id cluster.ShardID
+	var id base.ShardID
 	folder, object := path.Split(name)
 	if _, err := fmt.Sscanf(path.Base(folder), "%d-", &id); err == nil && strings.Contains(folder, "/shards/") && object != "base" {
 		d.shards.Store(id, true)
@@ -247,7 +248,7 @@ func TestRestoreOntoNodes(t *testing.T) {
 		CheckAllPatients(t, nodes, people)
 		CompareAll(t, nodes[0])
 		for i := range changed {
-			if body, version := Get(t, nodes[i%6], record.Subject(fmt.Sprint("later", i)), cluster.Freshness{}); version != 1 {
+			if body, version := Get(t, nodes[i%6], record.Subject(fmt.Sprint("later", i)), base.Freshness{}); version != 1 {
 				t.Errorf("a later change is %q in version %d", body, version)
 			}
 		}
@@ -271,16 +272,16 @@ func TestRestoreOntoNodes(t *testing.T) {
 			if slices.Contains(own, 2) { // its later half
 				own = append(own, 6)
 			}
-			var read []cluster.ShardID
+			var read []base.ShardID
 			for id := range reads[i].Range {
-				read = append(read, id.(cluster.ShardID))
+				read = append(read, id.(base.ShardID))
 			}
 			slices.Sort(own)
 			slices.Sort(read)
 			stored, err := n.Host().Store.OpenAllShards()
 			// The two nodes of a data centre share the slots equally, and shard 3 has half of them.
 			held := LocalShards(n)
-			hasHalf := slices.Equal(held, []cluster.ShardID{3}) || slices.Equal(held, []cluster.ShardID{1, 2, 5})
+			hasHalf := slices.Equal(held, []base.ShardID{3}) || slices.Equal(held, []base.ShardID{1, 2, 5})
 			if err != nil || !hasHalf || len(stored) != len(held)+1 || !slices.Equal(read, own) {
 				t.Errorf("%s holds %v, stores %d shards and has read %v: %v", list[i].ID, LocalShards(n), len(stored), read, err)
 			}

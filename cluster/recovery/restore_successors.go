@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/backup/objstore"
 	"vertebra/cluster/control"
 	"vertebra/storage"
 	"vertebra/storage/record"
@@ -54,7 +55,7 @@ func FindLater(
 			continue
 		}
 		created, descends, err := descent(ctx, a, first, m.Backup.Cluster)
-		if err != nil && !archive.IsUnreadable(err) {
+		if err != nil && !objstore.IsUnreadable(err) {
 			return nil, err
 		}
 		created = cmp.Or(created, first.Time)
@@ -114,7 +115,7 @@ func (l *LaterChanges) candidates(
 func (l *LaterChanges) newestOf(ctx context.Context, a *archive.Archive, cluster string) (archive.Moment, error) {
 	m, err := a.Find(ctx, archive.Choice{Cluster: cluster})
 	damage, tooNew := err, err == nil && !l.until.IsZero() && m.Cut.Time.After(l.until)
-	if !tooNew && !archive.IsDamage(damage) {
+	if !tooNew && !objstore.IsDamage(damage) {
 		return m, err
 	}
 	m, _, err = a.Cluster(cluster).NewestIntact(ctx, l.until, func(archive.ShardCut) bool { return false })

@@ -64,62 +64,47 @@ func (w *pauseWatch) ageAtPause(at lease.Instant) time.Duration {
 	return lease.Elapsed(at, *pause)
 }
 
-// PauseMark is the point from which a request relies on the node's own look-ups in the control group, and on caches of
-// them. The zero value means that no pause can make those out of date.
-type PauseMark struct {
-	// Suspected means that they may be out of date already: the machine has just been paused, or would not notice that.
-	Suspected bool
-	// Watched means that [Table.PausedSince] has to decide.
-	Watched bool
-	// If set, Index is the control group's visible index, which a write can use as its [base.Premise]. Only a mark that is
-	// suspected has one.
-	Index uint64
-
-	begun  uint64
-	latest *lease.Instant
-}
-
 // MarkPauses returns a mark for a request that has arrived. It does not block.
-func (t *Table) MarkPauses() PauseMark {
+func (t *Table) MarkPauses() base.PauseMark {
 	g := &t.Host.pauses
 	if g.timing == lease.OwnClocks {
-		return PauseMark{}
+		return base.PauseMark{}
 	}
 	control := t.ShardByID(0).Running()
 	if control == nil {
-		return PauseMark{Suspected: true}
+		return base.PauseMark{Suspected: true}
 	}
 	if !g.covers(control) {
 		return suspectPause(control)
 	}
 	if g.timing == lease.SameKernel || control.Group().Leadership.IsSoleVoter() {
-		return PauseMark{} // the control group pauses with the node
+		return base.PauseMark{} // the control group pauses with the node
 	}
 	latest := g.watch.latest.Load()
 	justPaused := latest != nil && g.clock.Now().Sub(latest.Own) <= base.PauseMemory
 	if justPaused || g.watch.fails.Load() {
 		return suspectPause(control)
 	}
-	return PauseMark{Watched: true, begun: g.watch.begun.Load(), latest: latest}
+	return base.PauseMark{Watched: true, Begun: g.watch.begun.Load(), Latest: latest}
 }
 
 // suspectPause returns a mark that is suspected. A leader of the previous release could not judge its index.
-func suspectPause(control *Replica) PauseMark {
+func suspectPause(control *Replica) base.PauseMark {
 	if control.Host.Places.Version() < versions.Release11 {
-		return PauseMark{Suspected: true}
+		return base.PauseMark{Suspected: true}
 	}
-	return PauseMark{Suspected: true, Index: control.Visible.Load()}
+	return base.PauseMark{Suspected: true, Index: control.Visible.Load()}
 }
 
 // PausedSince reports whether a pause may have ended within [base.PauseMemory] before a mark, or since. It reads the
 // outside clock only if no request has done that since the mark.
-func (t *Table) PausedSince(ctx context.Context, mark PauseMark) bool {
+func (t *Table) PausedSince(ctx context.Context, mark base.PauseMark) bool {
 	if !mark.Watched {
 		return mark.Suspected
 	}
 	g := &t.Host.pauses
-	if g.watch.observed.Load() <= mark.begun && g.read(ctx).Outside == lease.Unreadable {
+	if g.watch.observed.Load() <= mark.Begun && g.read(ctx).Outside == lease.Unreadable {
 		return true
 	}
-	return g.watch.latest.Load() != mark.latest
+	return g.watch.latest.Load() != mark.Latest
 }

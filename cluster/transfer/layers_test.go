@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"vertebra/lab/diskfault"
 	"vertebra/lab/labdisk"
 	"vertebra/lab/wan"
 	"vertebra/storage"
@@ -127,10 +128,10 @@ func TestLayersFromADiskThatHangs(t *testing.T) {
 	d := &pipeDialer{peer: "n2", source: newSource(t, from, func(c *SourceConfig) {
 		c.Timing = Timing{KeepaliveInterval: 10 * time.Millisecond, IOTimeout: time.Second}
 	})}
-	t.Cleanup(func() { must(t, disk.Set(labdisk.Faults{})) }) // before the source and the store are closed
+	t.Cleanup(func() { must(t, disk.Set(diskfault.Faults{})) }) // before the source and the store are closed
 	err := once(t, d, to, func(r *PullRequest) {
 		r.Layers, r.Timing.KeepaliveInterval = quickLayers().Layers, 10*time.Millisecond
-		r.Admit = func(context.Context, *storage.Manifest) error { return disk.Set(labdisk.Faults{ReadsHang: true}) }
+		r.Admit = func(context.Context, *storage.Manifest) error { return disk.Set(diskfault.Faults{ReadsHang: true}) }
 	})
 	if !errors.Is(err, ErrStalled) {
 		t.Errorf("the pull ended with %v", err)

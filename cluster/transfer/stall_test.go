@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"vertebra/lab/diskfault"
 	"vertebra/lab/labdisk"
 	"vertebra/storage"
 )
@@ -26,12 +27,12 @@ func TestSourceWhoseDiskHangs(t *testing.T) {
 		c.Timing = Timing{KeepaliveInterval: 10 * time.Millisecond, IOTimeout: 200 * time.Millisecond}
 	}
 	from := []*pipeDialer{{source: newSource(t, stuck, hasty), peer: "n2"}, {source: newSource(t, sound, nil), peer: "n2"}}
-	t.Cleanup(func() { must(t, disk.Set(labdisk.Faults{})) }) // before the source and the store are closed
+	t.Cleanup(func() { must(t, disk.Set(diskfault.Faults{})) }) // before the source and the store are closed
 
 	warm, err := stuck.shard.Snapshot() // cache the shard's metadata
 	must(t, err)
 	must(t, warm.Close())
-	must(t, disk.Set(labdisk.Faults{ReadsHang: true}))
+	must(t, disk.Set(diskfault.Faults{ReadsHang: true}))
 	at := 0
 	dial := func(ctx context.Context, head []byte) (net.Conn, error) { return from[at].dial(ctx, head) }
 	request := quick()

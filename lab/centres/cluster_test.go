@@ -19,15 +19,16 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"vertebra/api"
+	"vertebra/api/adapter"
 	"vertebra/api/framework/access"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/api/server/apitest"
 	"vertebra/api/server/audit"
 	"vertebra/api/server/audit/archive"
-	"vertebra/api/server/backend"
 	"vertebra/api/server/tokens"
 	"vertebra/api/services/prescriptions/message"
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/cluster/clustertest"
 	"vertebra/cluster/jobs"
 	"vertebra/lab/simnet"
@@ -100,7 +101,7 @@ func awaitPlacement(t *testing.T, nodes []*node) {
 
 // serve opens the node's services until the test ends.
 func (n *node) serve(t *testing.T, services *api.Node, host *simnet.Host) {
-	over, log := backend.Node{Node: n.Node}, slog.New(slog.DiscardHandler)
+	over, log := adapter.Node{Node: n.Node}, slog.New(slog.DiscardHandler)
 	accesses, err := archive.OpenLog(t.Context(), over, audit.Options{
 		FS: apitest.Files{}, Dir: t.TempDir(), Name: n.Identity().String(), Random: rand.Reader, Now: n.Now, Logger: log,
 	})
@@ -160,7 +161,7 @@ func (n *node) administer(ctx context.Context, method, path string, body any) er
 
 // collectGarbage collects a shard's versions of a second ago, again and again until a time. A node keeps versions for a
 // minute, so its own collection would not begin during the test. It reports whether the shard's floor has risen.
-func collectGarbage(t *testing.T, nodes []*node, id cluster.ShardID, until time.Time) bool {
+func collectGarbage(t *testing.T, nodes []*node, id base.ShardID, until time.Time) bool {
 	for _, n := range nodes {
 		r := n.Table().ShardByID(id).LocalLeader()
 		if r == nil {

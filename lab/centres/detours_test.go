@@ -17,7 +17,9 @@ import (
 
 	"vertebra/bench/call"
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/cluster/clustertest"
+	"vertebra/lab/diskfault"
 	"vertebra/lab/labdisk"
 	"vertebra/lab/simnet"
 	"vertebra/lab/testenv"
@@ -112,8 +114,8 @@ func nodeFaults(centre int) (all []smallFault) {
 		},
 		"hung disk": func(d *detourCluster, n *node) func() {
 			disk := d.disks[slices.Index(d.nodes, n)]
-			clustertest.NoError(d.t, disk.Set(labdisk.Faults{FsyncDelay: labdisk.Duration(time.Hour)}))
-			return func() { clustertest.NoError(d.t, disk.Set(labdisk.Faults{})) }
+			clustertest.NoError(d.t, disk.Set(diskfault.Faults{FsyncDelay: diskfault.Duration(time.Hour)}))
+			return func() { clustertest.NoError(d.t, disk.Set(diskfault.Faults{})) }
 		},
 	} {
 		f := smallFault{name: fmt.Sprintf("node in dc%d %s", centre+1, name), read: usualRead, write: usualWrite}
@@ -313,8 +315,8 @@ func TestACutOffNodeReadsOnlyCurrentControlTables(t *testing.T) {
 		// The leader still hears dc3, so it does not hand over.
 		defer d.degradeLinks(cut, func(from, to *node) bool { return from.centre == 0 && to.centre == 2 })()
 		writeAnother(t.Context(), d.nodes[0], 0)
-		for table, want := range map[record.Table]error{record.HealthcareServices: nil, record.PointerPermissions: cluster.ErrUnavailable} {
-			view, err := d.nodes[2].View(t.Context(), record.ControlPrefix, cluster.Freshness{Tables: []record.Table{table}})
+		for table, want := range map[record.Table]error{record.HealthcareServices: nil, record.PointerPermissions: base.ErrUnavailable} {
+			view, err := d.nodes[2].View(t.Context(), record.ControlPrefix, base.Freshness{Tables: []record.Table{table}})
 			if err == nil {
 				view.Close()
 			}

@@ -20,9 +20,9 @@ import (
 	"github.com/tidwall/gjson"
 
 	"vertebra/api"
+	"vertebra/api/adapter"
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
-	"vertebra/api/server/backend"
 	"vertebra/api/server/sandbox"
 	"vertebra/api/server/tokens"
 	"vertebra/bench/people"
@@ -88,7 +88,7 @@ func startExamples(t *testing.T) *exampleCluster {
 
 // open adds a node with its services. The first also serves the sandbox API.
 func (e *exampleCluster) open(n *node, services *api.Node) {
-	over := backend.Node{Node: n.Node}
+	over := adapter.Node{Node: n.Node}
 	store := tokens.Store{Cluster: over, Cache: &tokens.Cache{}}
 	edge, err := services.Open(api.Config{
 		Cluster: over, Random: rand.Reader, Numbers: api.Numbers(rand.Reader, true), Access: access.Sandbox{Tokens: store},

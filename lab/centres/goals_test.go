@@ -10,7 +10,7 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/cluster/clustertest"
 	"vertebra/lab/testenv"
 )
@@ -102,7 +102,7 @@ func TestGoals(t *testing.T) {
 			c.results.from = time.Now().Add(warmUp)
 			c.results.until = c.results.from.Add(period)
 			var collecting sync.WaitGroup
-			for id := range cluster.ShardID(shards + 1) {
+			for id := range base.ShardID(shards + 1) {
 				collecting.Go(func() {
 					if !collectGarbage(t, nodes, id, c.results.until) {
 						t.Errorf("shard %d has collected no garbage", id)

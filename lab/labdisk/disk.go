@@ -1,94 +1,16 @@
 package labdisk
 
 import (
-	"bytes"
-	"encoding/json"
-	"errors"
-	"fmt"
-	"io"
 	"os"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
+	"vertebra/lab/diskfault"
 	"vertebra/storage"
 )
-
-// ErrFaults means that a fault specification is invalid.
-var ErrFaults = errors.New("labdisk: bad faults")
-
-// Limits of a fault specification.
-const (
-	maxFileBytes = 64 << 10
-	maxDelay     = time.Hour
-)
-
-// Faults describes a disk's faults. The zero value is a healthy disk. As JSON:
-//
-//	{"fsyncDelay": "200ms", "hangs": false, "writeError": "ENOSPC", "availableBytes": 1000000}
-type Faults struct {
-	// FsyncDelay is added to each fsync.
-	FsyncDelay Duration `json:"fsyncDelay,omitempty"`
-	// Hangs blocks writes until it is cleared. Reads still succeed, as if from the page cache.
-	Hangs bool `json:"hangs,omitempty"`
-	// ReadsHang blocks file reads until it is cleared.
-	ReadsHang bool `json:"readsHang,omitempty"`
-	// If set, WriteError makes writes fail with "ENOSPC" or "EIO".
-	WriteError string `json:"writeError,omitempty"`
-	// If set, AvailableBytes overrides the reported free space. Otherwise ENOSPC reports none.
-	AvailableBytes *uint64 `json:"availableBytes,omitempty"`
-}
-
-// Duration is a time.Duration that JSON has as text, such as "200ms".
-type Duration time.Duration
-
-// MarshalText implements encoding.TextMarshaler.
-func (d Duration) MarshalText() ([]byte, error) { return []byte(time.Duration(d).String()), nil }
-
-// UnmarshalText implements encoding.TextUnmarshaler.
-func (d *Duration) UnmarshalText(text []byte) error {
-	parsed, err := time.ParseDuration(string(text))
-	*d = Duration(parsed)
-	return err
-}
-
-// Parse parses faults from JSON. It rejects unknown fields, so that a typo cannot silently disable a fault.
-func Parse(data []byte) (f Faults, err error) {
-	d := json.NewDecoder(bytes.NewReader(data))
-	d.DisallowUnknownFields()
-	if err := d.Decode(&f); err != nil {
-		return Faults{}, fmt.Errorf("%w: %w", ErrFaults, err)
-	}
-	if _, err := d.Token(); !errors.Is(err, io.EOF) {
-		return Faults{}, fmt.Errorf("%w: something follows the end", ErrFaults)
-	}
-	return f, f.check()
-}
-
-func (f Faults) check() error {
-	if f.FsyncDelay < 0 || f.FsyncDelay > Duration(maxDelay) {
-		return fmt.Errorf("%w: fsyncDelay is not between 0 and %v", ErrFaults, maxDelay)
-	}
-	if _, ok := writeError(f.WriteError); !ok {
-		return fmt.Errorf("%w: writeError is neither ENOSPC nor EIO", ErrFaults)
-	}
-	return nil
-}
-
-func writeError(name string) (err error, ok bool) {
-	switch name {
-	case "":
-		return nil, true
-	case "ENOSPC":
-		return syscall.ENOSPC, true
-	case "EIO":
-		return syscall.EIO, true
-	}
-	return nil, false
-}
 
 // Disk is a file system with injectable faults. It is safe for concurrent use.
 type Disk struct {
@@ -100,7 +22,7 @@ type Disk struct {
 
 // faultPeriod is a period during which the faults do not change.
 type faultPeriod struct {
-	Faults
+	diskfault.Faults
 	over chan struct{} // closed when the period ends
 }
 
@@ -117,8 +39,8 @@ func New(fs storage.FS, sleep func(time.Duration)) *Disk {
 }
 
 // Set replaces the disk's faults.
-func (d *Disk) Set(f Faults) error {
-	if err := f.check(); err != nil {
+func (d *Disk) Set(f diskfault.Faults) error {
+	if err := f.Check(); err != nil {
 		return err
 	}
 	close(d.faults.Swap(&faultPeriod{f, make(chan struct{})}).over)
@@ -126,7 +48,7 @@ func (d *Disk) Set(f Faults) error {
 }
 
 // Faults returns the current faults.
-func (d *Disk) Faults() Faults { return d.faults.Load().Faults }
+func (d *Disk) Faults() diskfault.Faults { return d.faults.Load().Faults }
 
 // delaySync waits for the FsyncDelay of the current faults.
 func (d *Disk) delaySync(f *faultPeriod) {
@@ -162,7 +84,7 @@ func (d *Disk) fault(op errorfs.Op) error {
 	default:
 		return nil
 	}
-	if err, _ := writeError(f.WriteError); err != nil {
+	if err := f.WriteErr(); err != nil {
 		return &os.PathError{Op: "write", Path: op.Path, Err: err}
 	}
 	return nil

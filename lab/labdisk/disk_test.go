@@ -10,6 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"vertebra/lab/diskfault"
 	"vertebra/storage"
 )
 
@@ -39,14 +40,14 @@ func TestSlowDisk(t *testing.T) {
 		}
 	}
 	sync(0)
-	if err := d.Set(Faults{FsyncDelay: Duration(time.Second)}); err != nil {
+	if err := d.Set(diskfault.Faults{FsyncDelay: diskfault.Duration(time.Second)}); err != nil {
 		t.Fatal(err)
 	}
 	sync(2 * time.Second) // also of a file that was open
 	if _, err := f.Write([]byte("x")); err != nil || *total != 2*time.Second {
 		t.Errorf("a write: %v, slept %v", err, *total)
 	}
-	if err := d.Set(Faults{}); err != nil {
+	if err := d.Set(diskfault.Faults{}); err != nil {
 		t.Fatal(err)
 	}
 	sync(2 * time.Second)
@@ -57,7 +58,7 @@ func TestHangingDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := New(storage.NewMemFS(), time.Sleep)
 		f := create(t, d)
-		if err := d.Set(Faults{Hangs: true}); err != nil {
+		if err := d.Set(diskfault.Faults{Hangs: true}); err != nil {
 			t.Fatal(err)
 		}
 		var done atomic.Int64
@@ -80,7 +81,7 @@ func TestHangingDisk(t *testing.T) {
 		if n := done.Load(); n > 0 {
 			t.Errorf("%d writes returned", n)
 		}
-		if err := d.Set(Faults{}); err != nil {
+		if err := d.Set(diskfault.Faults{}); err != nil {
 			t.Fatal(err)
 		}
 		synctest.Wait()
@@ -98,7 +99,7 @@ func TestFullDisk(t *testing.T) {
 	if _, err := f.Write([]byte("before")); err != nil {
 		t.Fatal(err)
 	}
-	if err := d.Set(Faults{WriteError: "ENOSPC"}); err != nil {
+	if err := d.Set(diskfault.Faults{WriteError: "ENOSPC"}); err != nil {
 		t.Fatal(err)
 	}
 	_, written := f.Write([]byte("x"))
@@ -116,14 +117,14 @@ func TestFullDisk(t *testing.T) {
 	if usage, err := onDisk.FS.GetDiskUsage(dir); err != nil || usage.AvailBytes == 0 {
 		t.Errorf("a disk without faults has %d bytes of room, %v", usage.AvailBytes, err)
 	}
-	if err := onDisk.Set(Faults{WriteError: "ENOSPC"}); err != nil {
+	if err := onDisk.Set(diskfault.Faults{WriteError: "ENOSPC"}); err != nil {
 		t.Fatal(err)
 	}
 	if usage, err := onDisk.FS.GetDiskUsage(dir); err != nil || usage.AvailBytes != 0 || usage.UsedBytes != usage.TotalBytes {
 		t.Errorf("a full disk has %+v, %v", usage, err)
 	}
 	little := uint64(7)
-	if err := d.Set(Faults{AvailableBytes: &little}); err != nil {
+	if err := d.Set(diskfault.Faults{AvailableBytes: &little}); err != nil {
 		t.Fatal(err)
 	}
 	create(t, d)
@@ -140,7 +141,7 @@ func TestStoreOnASlowDisk(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := d.Set(Faults{FsyncDelay: Duration(time.Minute)}); err != nil {
+	if err := d.Set(diskfault.Faults{FsyncDelay: diskfault.Duration(time.Minute)}); err != nil {
 		t.Fatal(err)
 	}
 	if err := store.Log(0).SetStable("key", []byte("value")); err != nil {
@@ -155,12 +156,12 @@ func TestStoreOnASlowDisk(t *testing.T) {
 }
 
 func TestParse(t *testing.T) {
-	f, err := Parse([]byte(`{"fsyncDelay":"200ms","writeError":"ENOSPC","availableBytes":5}`))
-	if err != nil || f.FsyncDelay != Duration(200*time.Millisecond) || f.WriteError != "ENOSPC" || *f.AvailableBytes != 5 {
+	f, err := diskfault.Parse([]byte(`{"fsyncDelay":"200ms","writeError":"ENOSPC","availableBytes":5}`))
+	if err != nil || f.FsyncDelay != diskfault.Duration(200*time.Millisecond) || f.WriteError != "ENOSPC" || *f.AvailableBytes != 5 {
 		t.Errorf("%+v, %v", f, err)
 	}
 	for _, text := range []string{``, `{}{}`, `{"fsync":"1s"}`, `{"fsyncDelay":"-1s"}`, `{"fsyncDelay":"2h"}`, `{"writeError":"EPERM"}`, `{"availableBytes":-1}`} {
-		if _, err := Parse([]byte(text)); !errors.Is(err, ErrFaults) {
+		if _, err := diskfault.Parse([]byte(text)); !errors.Is(err, diskfault.ErrFaults) {
 			t.Errorf("%s: %v", text, err)
 		}
 	}
@@ -170,12 +171,12 @@ func TestSetEndsADelayedSync(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := New(storage.NewMemFS(), nil)
 		file, err := disk.FS.Create("file", "test")
-		if err := errors.Join(err, disk.Set(Faults{FsyncDelay: Duration(time.Minute)})); err != nil {
+		if err := errors.Join(err, disk.Set(diskfault.Faults{FsyncDelay: diskfault.Duration(time.Minute)})); err != nil {
 			t.Fatal(err)
 		}
 		defer file.Close()
 		start := time.Now()
-		time.AfterFunc(90*time.Second, func() { _ = disk.Set(Faults{}) })
+		time.AfterFunc(90*time.Second, func() { _ = disk.Set(diskfault.Faults{}) })
 		for _, want := range []time.Duration{time.Minute, 90 * time.Second} {
 			if err := file.Sync(); err != nil || time.Since(start) != want {
 				t.Errorf("a sync ended after %v, want %v: %v", time.Since(start), want, err)

@@ -185,13 +185,13 @@ func TestDocumentsNameOnlyWhatExists(t *testing.T) {
 
 const examplePage = "docs/development/services.md"
 
-// exampleRule checks that each Go block in examplePage appears in api/example_test.go, where it is compiled and
+// exampleRule checks that each Go block in examplePage appears in api/e2e/example_test.go, where it is compiled and
 // run.
 func exampleRule(t *tree) (violations []string) {
 	for _, block := range goPattern.FindAllStringSubmatch(t.files[examplePage], -1) {
-		if !strings.Contains(t.files["api/example_test.go"], block[1]) {
+		if !strings.Contains(t.files["api/e2e/example_test.go"], block[1]) {
 			first, _, _ := strings.Cut(block[1], "\n")
-			violations = append(violations, fmt.Sprintf("%s: the code that begins with %q is not in api/example_test.go", examplePage, first))
+			violations = append(violations, fmt.Sprintf("%s: the code that begins with %q is not in api/e2e/example_test.go", examplePage, first))
 		}
 	}
 	return violations
@@ -199,7 +199,7 @@ func exampleRule(t *tree) (violations []string) {
 
 func TestPageShowsTheExample(t *testing.T) {
 	with := func(page string) map[string]string {
-		return map[string]string{examplePage: page, "api/example_test.go": "package api\n\ntype a int\n\ntype b int\n"}
+		return map[string]string{examplePage: page, "api/e2e/example_test.go": "package api\n\ntype a int\n\ntype b int\n"}
 	}
 	checkRule(t, exampleRule, []ruleCase{
 		{"the same", with("```go\ntype b int\n```\n"), ""},

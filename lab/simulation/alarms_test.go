@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
@@ -76,7 +77,7 @@ func (all *alarms) work(w *world, ready func()) {
 		return record.Key{Subject: record.Subject(fmt.Sprint("alarm/", i)), Table: alarmTable}
 	}
 	read := func(ctx context.Context, node *cluster.Node, i int, into *alarm) error {
-		view, err := node.View(ctx, keyOf(i).Subject, cluster.Freshness{})
+		view, err := node.View(ctx, keyOf(i).Subject, base.Freshness{})
 		if err != nil {
 			return err
 		}

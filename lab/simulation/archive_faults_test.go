@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/backup/objstore"
 )
 
 // The faults of all requests to the archive.
@@ -153,14 +154,14 @@ func (s faultyStore) Get(ctx context.Context, name string) (content []byte, _ er
 	}
 	s.m.world.logf("%s gets a wrong response for %s", s.m.name, name)
 	if wrong.IntN(2) == 0 {
-		return nil, archive.ErrMissing
+		return nil, objstore.ErrMissing
 	}
 	return content[:len(content)/2], nil
 }
 
 // List implements archive.Store. A wrong response omits one item. No client could be safe from a store that did so
 // consistently, so each directory is listed wrongly only once in a run.
-func (s faultyStore) List(ctx context.Context, folder, after string) (items []archive.Item, _ error) {
+func (s faultyStore) List(ctx context.Context, folder, after string) (items []objstore.Item, _ error) {
 	wrong, err := s.request(ctx, folder, func() (err error) {
 		items, err = s.store.List(ctx, folder, after)
 		return err

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/cluster/shard/lease"
 	"vertebra/cluster/shard/outside"
 	"vertebra/lab/simntp"
@@ -103,7 +104,7 @@ func clockServerFaults() []faultKind {
 func (b injection) checkReadable() {
 	for range 40 {
 		err := b.m.ask(func(ctx context.Context, node *cluster.Node) error {
-			view, err := node.View(ctx, record.Subject(b.Kind), cluster.Freshness{})
+			view, err := node.View(ctx, record.Subject(b.Kind), base.Freshness{})
 			if err != nil {
 				return err
 			}

@@ -6,24 +6,25 @@ import (
 	"slices"
 	"time"
 
+	"vertebra/lab/diskfault"
 	"vertebra/lab/labdisk"
 	"vertebra/storage"
 )
 
 // diskFaults returns the faults of disks that are slow, full, or lose data.
 func diskFaults() []faultKind {
-	timed := func(faults func(injection) labdisk.Faults) func(injection) bool {
+	timed := func(faults func(injection) diskfault.Faults) func(injection) bool {
 		return func(b injection) bool { return locksAreWaits && b.hold(b.breakDisk(faults(b))) }
 	}
 	return []faultKind{
-		{name: "slow disk", weight: 3, longest: 20 * time.Second, run: timed(func(b injection) labdisk.Faults {
-			return labdisk.Faults{FsyncDelay: labdisk.Duration(upTo(b.rng, oneOf(b.rng, 50*time.Millisecond, slowestSync)))}
+		{name: "slow disk", weight: 3, longest: 20 * time.Second, run: timed(func(b injection) diskfault.Faults {
+			return diskfault.Faults{FsyncDelay: diskfault.Duration(upTo(b.rng, oneOf(b.rng, 50*time.Millisecond, slowestSync)))}
 		})},
-		{name: "hanging disk", weight: 2, longest: 25 * time.Second, run: timed(func(injection) labdisk.Faults { return labdisk.Faults{Hangs: true} })},
-		{name: "hanging reads", weight: 1, longest: 25 * time.Second, run: timed(func(injection) labdisk.Faults { return labdisk.Faults{ReadsHang: true} })},
-		{name: "full disk", weight: 2, longest: 20 * time.Second, run: timed(func(injection) labdisk.Faults { return labdisk.Faults{WriteError: "ENOSPC"} })},
-		{name: "little room", weight: 1, longest: 20 * time.Second, run: timed(func(injection) labdisk.Faults {
-			return labdisk.Faults{AvailableBytes: new(uint64(1 << 20))}
+		{name: "hanging disk", weight: 2, longest: 25 * time.Second, run: timed(func(injection) diskfault.Faults { return diskfault.Faults{Hangs: true} })},
+		{name: "hanging reads", weight: 1, longest: 25 * time.Second, run: timed(func(injection) diskfault.Faults { return diskfault.Faults{ReadsHang: true} })},
+		{name: "full disk", weight: 2, longest: 20 * time.Second, run: timed(func(injection) diskfault.Faults { return diskfault.Faults{WriteError: "ENOSPC"} })},
+		{name: "little room", weight: 1, longest: 20 * time.Second, run: timed(func(injection) diskfault.Faults {
+			return diskfault.Faults{AvailableBytes: new(uint64(1 << 20))}
 		})},
 		{name: "no search index", weight: 1, longest: 2 * time.Second, run: func(b injection) bool {
 			b.m.losePower(b.rng.IntN(100), b.rng.Uint64(), false)
@@ -82,9 +83,9 @@ func diskFaults() []faultKind {
 const slowestSync = time.Second
 
 // breakDisk injects disk faults, and returns a function that repairs them.
-func (b injection) breakDisk(f labdisk.Faults) (mend func()) {
+func (b injection) breakDisk(f diskfault.Faults) (mend func()) {
 	b.m.breakDisk(f)
-	return func() { b.m.breakDisk(labdisk.Faults{}) }
+	return func() { b.m.breakDisk(diskfault.Faults{}) }
 }
 
 // emptyDisk gives a stopped machine a new disk.

@@ -10,7 +10,7 @@ import (
 
 	"vertebra/cluster"
 	"vertebra/cluster/placement"
-	"vertebra/lab/labdisk"
+	"vertebra/lab/diskfault"
 	"vertebra/lab/simnet"
 )
 
@@ -70,7 +70,7 @@ func machineFaults() []faultKind {
 			if !locksAreWaits {
 				return false
 			}
-			others, mendDisk := b.w.others(b.m), b.breakDisk(labdisk.Faults{Hangs: true})
+			others, mendDisk := b.w.others(b.m), b.breakDisk(diskfault.Faults{Hangs: true})
 			b.w.speedUp()
 			b.w.sleep(upTo(b.rng, 500*time.Millisecond))
 			first := b.rng.IntN(len(others))
@@ -117,7 +117,7 @@ func (b injection) freeze() (thaw func()) {
 	thawed := make(chan struct{})
 	b.m.clock.OnRead(func() { <-thawed })
 	mendLinks := b.degradeLinks(b.w.others(b.m), true, true, simnet.Conditions{Cut: true})
-	mendDisk := b.breakDisk(labdisk.Faults{Hangs: true, ReadsHang: true})
+	mendDisk := b.breakDisk(diskfault.Faults{Hangs: true, ReadsHang: true})
 	return func() {
 		mendLinks()
 		mendDisk()

@@ -8,7 +8,7 @@ import (
 
 	"vertebra/cluster"
 	"vertebra/cluster/placement"
-	"vertebra/lab/labdisk"
+	"vertebra/lab/diskfault"
 	"vertebra/lab/simnet"
 	"vertebra/storage/record"
 )
@@ -61,7 +61,7 @@ func lastingFaults() []faultKind {
 			if !locksAreWaits {
 				return nil
 			}
-			return b.breakDisk(labdisk.Faults{Hangs: true})
+			return b.breakDisk(diskfault.Faults{Hangs: true})
 		}),
 	}
 }
@@ -95,7 +95,7 @@ func (b injection) checkStopping() {
 		b.w.logf("FAULT %s is stopped, as this status allows:\n%s", victim.name, statuses[at].Text())
 		b.w.count("stopped as the status allows")
 		if victim == b.m {
-			victim.breakDisk(labdisk.Faults{}) // a crash copies the disk, which must not hang
+			victim.breakDisk(diskfault.Faults{}) // a crash copies the disk, which must not hang
 		}
 		victim.losePower(100, 0, true)
 		defer victim.on()

@@ -15,6 +15,7 @@ import (
 	"vertebra/bench/call"
 	"vertebra/bench/prescribing"
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/cluster/placement"
 	"vertebra/lab/testenv"
 	"vertebra/storage/record"
@@ -77,7 +78,7 @@ type outage struct {
 	// Stopping the machines in stopped leaves the shards in lost without a majority. server receives all requests.
 	stopped []*machine
 	server  *machine
-	lost    map[cluster.ShardID]bool
+	lost    map[base.ShardID]bool
 
 	clinic, pharmacy *client
 	orders           []prescribing.Prescription
@@ -93,14 +94,14 @@ func newOutage(t *testing.T, w *world) *outage {
 	replicas := w.machines[0].running().Control().Directory.Load().Placement.Replicas
 	for i, a := range w.machines {
 		for _, b := range w.machines[:i] {
-			margin, lost := map[cluster.ShardID]int{}, map[cluster.ShardID]bool{}
+			margin, lost := map[base.ShardID]int{}, map[base.ShardID]bool{}
 			for _, r := range replicas {
 				switch {
 				case r.Role != placement.Voter:
 				case r.Server.Node == a.name, r.Server.Node == b.name:
-					margin[cluster.ShardID(r.Shard)]--
+					margin[base.ShardID(r.Shard)]--
 				default:
-					margin[cluster.ShardID(r.Shard)]++
+					margin[base.ShardID(r.Shard)]++
 				}
 			}
 			for id, m := range margin {

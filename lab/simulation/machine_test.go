@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"vertebra/cluster"
+	"vertebra/lab/diskfault"
 	"vertebra/lab/labdisk"
 	"vertebra/lab/simnet"
 )
@@ -94,13 +95,13 @@ func (m *machine) insert(disk *labdisk.Volatile) {
 		}
 		m.world.bus.Pause(d, uint64(m.number), m.name, "sync")
 	})
-	m.breakDisk(labdisk.Faults{})
+	m.breakDisk(diskfault.Faults{})
 }
 
 // breakDisk replaces the disk's faults.
-func (m *machine) breakDisk(f labdisk.Faults) {
+func (m *machine) breakDisk(f diskfault.Faults) {
 	if locksAreWaits {
-		f.FsyncDelay += labdisk.Duration(fsyncTakes)
+		f.FsyncDelay += diskfault.Duration(fsyncTakes)
 	}
 	m.noteSyncs(!f.Hangs && f.WriteError == "")
 	m.world.check(m.faultyDisk.Set(f))
@@ -173,7 +174,7 @@ func (m *machine) losePower(unsyncedPercent int, seed uint64, killed bool) {
 	if node := m.node.Load(); node != nil {
 		node.Host().Background.End() // without transferring leadership
 	}
-	m.breakDisk(labdisk.Faults{})
+	m.breakDisk(diskfault.Faults{})
 	m.off()
 	m.insert(disk)
 	m.world.check(os.RemoveAll(index))

@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"vertebra/api"
+	"vertebra/api/adapter"
 	"vertebra/api/framework/access"
 	"vertebra/api/server/audit"
 	"vertebra/api/server/audit/archive"
-	"vertebra/api/server/backend"
 	"vertebra/cluster"
 	"vertebra/consensus"
 	"vertebra/storage"
@@ -100,7 +100,7 @@ func (m *machine) run(ctx context.Context) error {
 
 // serve opens the node's audit log and its ports, until the context ends.
 func (m *machine) serve(ctx context.Context, node *cluster.Node, services *api.Node, log *slog.Logger) error {
-	over, name := backend.Node{Node: node}, node.Identity().String()
+	over, name := adapter.Node{Node: node}, node.Identity().String()
 	options := audit.Options{FS: logFiles{node.Disk()}, Dir: filepath.Join(m.dir, accessFolder), Name: name, Random: rand.Reader, Now: m.clock.Now, Logger: log}
 	accesses, err := archive.OpenLog(ctx, over, options)
 	if err != nil {

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/cluster/stamps"
 	"vertebra/lab/labdisk"
 	"vertebra/lab/simnet"
@@ -139,14 +139,14 @@ func (m *machine) cloneWith(disk *labdisk.Volatile) *machine {
 
 // mayEndWith reports whether the machine's faults explain why its node has ended by itself.
 func (m *machine) mayEndWith(why error) bool {
-	if m.isClone && errors.Is(why, cluster.ErrDuplicateNode) {
+	if m.isClone && errors.Is(why, base.ErrDuplicateNode) {
 		m.barred.Store(true)
 		return true
 	}
-	isDamaged := errors.Is(why, cluster.ErrDamaged) && m.damaged.Load()
+	isDamaged := errors.Is(why, base.ErrDamaged) && m.damaged.Load()
 	// A wrong byte in the store's last log file looks like a torn write, so the synced writes after it are lost.
 	isOld := m.isClone || m.rolledBack.Load() != nil || m.damaged.Load()
-	return isDamaged || isOld && errors.Is(why, cluster.ErrReverted)
+	return isDamaged || isOld && errors.Is(why, base.ErrReverted)
 }
 
 // snapshot is a copy of a machine's disk, and the identity that it has.

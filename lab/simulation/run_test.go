@@ -20,6 +20,7 @@ import (
 
 	"vertebra/api"
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 )
 
 var (
@@ -161,7 +162,7 @@ func (w *world) checkStores() {
 			}
 		}
 		m.mu.RUnlock()
-		if err != nil && !(errors.Is(err, cluster.ErrDamaged) && m.damaged.Load()) {
+		if err != nil && !(errors.Is(err, base.ErrDamaged) && m.damaged.Load()) {
 			w.report("not compared", "%s: %v", m.name, err)
 		}
 	}

@@ -3,7 +3,7 @@ package simulation
 import (
 	"time"
 
-	"vertebra/lab/labdisk"
+	"vertebra/lab/diskfault"
 	"vertebra/lab/simnet"
 )
 
@@ -41,7 +41,7 @@ func sicknesses() []faultKind {
 			return simnet.Repeat(oneOf(b.rng, 350*time.Millisecond, 600*time.Millisecond), 3*time.Second, b.freeze)
 		}),
 		sickness("lasting slow disk", func(b injection) func() {
-			return b.breakDisk(labdisk.Faults{FsyncDelay: labdisk.Duration(150 * time.Millisecond)})
+			return b.breakDisk(diskfault.Faults{FsyncDelay: diskfault.Duration(150 * time.Millisecond)})
 		}),
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"vertebra/bench/call"
 	"vertebra/bench/workloads"
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
@@ -115,7 +116,7 @@ func (*submissions) read(c *client, round *submissionRound) bool {
 		return m.ask(func(ctx context.Context, node *cluster.Node) error {
 			for i := range submittedPeople {
 				number := patient{Place: firstSubmitted + i}.number()
-				view, err := node.View(ctx, record.Subject(number), cluster.Freshness{})
+				view, err := node.View(ctx, record.Subject(number), base.Freshness{})
 				if err != nil {
 					return err
 				}

@@ -18,6 +18,7 @@ import (
 	"vertebra/bench/workloads"
 	"vertebra/cluster"
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/backup/objstore"
 	"vertebra/cluster/base"
 	"vertebra/cluster/faultpoint"
 	"vertebra/cluster/recovery"
@@ -61,7 +62,7 @@ func (b *backups) moments(w *world, d *rand.Rand) (chosen []archive.Moment) {
 			if m.Cut, at, err = a.Cluster(of.Cluster).Around(w.ctx, of, at); err == nil {
 				_, err = recovery.RestoreBytes(w.ctx, a, m)
 			}
-			if errors.Is(err, archive.ErrMissing) && w.store.objectsLost.Load() {
+			if errors.Is(err, objstore.ErrMissing) && w.store.objectsLost.Load() {
 				continue // the newest point in time is restored below, and has no such excuse
 			}
 			if err != nil {

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"vertebra/api"
 	"vertebra/api/load"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/api/server/registry"
@@ -114,7 +115,8 @@ func TestDocumentedScopesAreKnown(t *testing.T) {
 	}
 	for page, text := range pages {
 		for _, scope := range regexp.MustCompile(`--scope (\S+)`).FindAllStringSubmatch(text, -1) {
-			if mistakes, _ := (admincmd.NameArgs{Scopes: strings.Split(strings.Trim(scope[1], "`'"), ",")}).Validate(registry.Registrations{}); mistakes != nil {
+			typed := admincmd.NameArgs{Scopes: strings.Split(strings.Trim(scope[1], "`'"), ","), KnownScopes: api.KnownScopes()}
+			if mistakes, _ := typed.Validate(registry.Registrations{}); mistakes != nil {
 				t.Errorf("%s: %s", page, mistakes)
 			}
 		}

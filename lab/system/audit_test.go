@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"vertebra/api/server/audit"
+	"vertebra/cmd/vertebra/auditdir"
 	"vertebra/cmd/vertebra/cli"
-	"vertebra/cmd/vertebra/node"
 	"vertebra/storage"
 	"vertebra/storage/sealed"
 )
@@ -34,7 +34,7 @@ func TestVerifyOfAnEncryptedNode(t *testing.T) {
 	right, wrong := keyFile("right"), keyFile("wrong")
 	writeLog := func(fs storage.FS) string {
 		data := t.TempDir()
-		l, err := audit.Open(audit.Options{FS: node.AuditFS{FS: fs}, Dir: filepath.Join(data, node.AuditDir), Name: "n1@ab",
+		l, err := audit.Open(audit.Options{FS: auditdir.FS{FS: fs}, Dir: filepath.Join(data, auditdir.Name), Name: "n1@ab",
 			Secret: bytes.Repeat([]byte{1}, audit.SecretBytes), Random: rand.Reader, Now: time.Now})
 		if err != nil {
 			t.Fatal(err)
@@ -52,7 +52,7 @@ func TestVerifyOfAnEncryptedNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	encrypted, plain, emptied := writeLog(sealed.New(storage.OSFS(), keys, sealed.Options{})), writeLog(storage.OSFS()), writeLog(storage.OSFS())
-	segments, _ := filepath.Glob(filepath.Join(emptied, node.AuditDir, "*.audit"))
+	segments, _ := filepath.Glob(filepath.Join(emptied, auditdir.Name, "*.audit"))
 	for _, name := range segments {
 		if err := os.Remove(name); err != nil {
 			t.Fatal(err)

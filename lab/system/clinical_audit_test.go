@@ -19,6 +19,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"vertebra/api"
+	"vertebra/api/adapter"
 	"vertebra/api/server/apitest"
 	"vertebra/bench/call"
 	"vertebra/bench/meter"
@@ -289,7 +290,7 @@ func tallyOnDisk(t *testing.T, dir, job string) map[string][]int {
 	if err := node.Ready(ctx); err != nil {
 		t.Fatal(err)
 	}
-	tally, err := apitest.StoredTally(ctx, node, job)
+	tally, err := apitest.StoredTally(ctx, adapter.Node{Node: node}, job)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/cluster/placement"
 	"vertebra/cmd/vertebra/adminapi"
 	"vertebra/cmd/vertebra/clustercmd"
@@ -192,13 +193,13 @@ func TestClusterErrorResponses(t *testing.T) {
 		status int
 		code   string
 	}{
-		{fmt.Errorf("x: %w", cluster.ErrNoSuchNode), 404, adminapi.CodeNoNode},
-		{cluster.ErrNoSuchShard, 404, adminapi.CodeNoShard},
-		{fmt.Errorf("x: %w", &cluster.RefusedError{Reason: "no"}), 409, adminapi.CodeRefused},
-		{&cluster.RetryError{Err: cluster.ErrUnavailable, After: time.Second}, 503, adminapi.CodeUnavailable},
-		{cluster.ErrOutcomeUnknown, 503, adminapi.CodeUnknown},
+		{fmt.Errorf("x: %w", base.ErrNoSuchNode), 404, adminapi.CodeNoNode},
+		{base.ErrNoSuchShard, 404, adminapi.CodeNoShard},
+		{fmt.Errorf("x: %w", &base.RefusedError{Reason: "no"}), 409, adminapi.CodeRefused},
+		{&base.RetryError{Err: base.ErrUnavailable, After: time.Second}, 503, adminapi.CodeUnavailable},
+		{base.ErrOutcomeUnknown, 503, adminapi.CodeUnknown},
 		{context.DeadlineExceeded, 503, adminapi.CodeUnknown},
-		{cluster.ErrClosed, 503, adminapi.CodeUnavailable},
+		{base.ErrClosed, 503, adminapi.CodeUnavailable},
 		{errors.New("disk"), 503, adminapi.CodeUnavailable},
 	} {
 		if got := node.ToCallError(test.err); got.Status != test.status || got.Code != test.code {
@@ -206,7 +207,7 @@ func TestClusterErrorResponses(t *testing.T) {
 		}
 	}
 	stage := openStage(t, newFakeCluster(t, 1, "leeds"))
-	stage.cluster.fails = &cluster.RetryError{Err: cluster.ErrUnavailable, After: 1500 * time.Millisecond}
+	stage.cluster.fails = &base.RetryError{Err: base.ErrUnavailable, After: 1500 * time.Millisecond}
 	if resp, _ := stage.post(t, "nodes/n1/drain", ""); resp.Header.Get("Retry-After") != "2" {
 		t.Errorf("%v", resp.Header)
 	}

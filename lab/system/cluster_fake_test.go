@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/slowlog"
 	"vertebra/cluster/versions"
@@ -74,7 +75,7 @@ func (f *fakeCluster) join(id, centre string, state placement.State) {
 func (f *fakeCluster) node(id string) (*placement.Node, error) {
 	i := slices.IndexFunc(f.nodes, func(n placement.Node) bool { return n.ID == id })
 	if i < 0 {
-		return nil, fmt.Errorf("%w: %s", cluster.ErrNoSuchNode, id)
+		return nil, fmt.Errorf("%w: %s", base.ErrNoSuchNode, id)
 	}
 	return &f.nodes[i], nil
 }
@@ -108,7 +109,7 @@ func (f *fakeCluster) SplitShard(ctx context.Context, id placement.ShardID) (spl
 		return split, err
 	}
 	if f.placement, split, err = f.placement.WithSplit(id, "asked for", f.now); err != nil {
-		return split, &cluster.RefusedError{Reason: err.Error()}
+		return split, &base.RefusedError{Reason: err.Error()}
 	}
 	return split, nil
 }
@@ -120,7 +121,7 @@ func (f *fakeCluster) MergeShards(ctx context.Context, a, b placement.ShardID) (
 	}
 	merge = placement.Merge{Shard: b, Into: a, Started: f.now}
 	if f.placement, err = f.placement.WithMerge(merge); err != nil {
-		return merge, &cluster.RefusedError{Reason: err.Error()}
+		return merge, &base.RefusedError{Reason: err.Error()}
 	}
 	return merge, nil
 }
@@ -169,7 +170,7 @@ func (f *fakeCluster) Explain(ctx context.Context, subject record.Subject) (plac
 	}
 	r, ok := placement.Explain(f.placement, f.nodes, f.reported(), uint16(subject.Slot()), f.nodes[0].ID)
 	if !ok {
-		return r, cluster.ErrNoSuchShard
+		return r, base.ErrNoSuchShard
 	}
 	return r, nil
 }
@@ -180,7 +181,7 @@ func (f *fakeCluster) setState(id string, from []placement.State, to placement.S
 		return err
 	}
 	if !slices.Contains(from, n.State) {
-		return &cluster.RefusedError{Reason: fmt.Sprintf("%s is %s", id, n.State)}
+		return &base.RefusedError{Reason: fmt.Sprintf("%s is %s", id, n.State)}
 	}
 	n.State, n.Since = to, f.now
 	return nil
@@ -218,9 +219,9 @@ func (f *fakeCluster) RemoveNode(ctx context.Context, id string, lost bool) erro
 	held := placement.Describe(f.placement, f.nodes, f.reported(), f.settings(), f.now).ShardsToDrain(id)
 	switch {
 	case lost && !n.Down:
-		return &cluster.RefusedError{Reason: id + " was heard from a moment ago"}
+		return &base.RefusedError{Reason: id + " was heard from a moment ago"}
 	case !lost && len(held) > 0:
-		return &cluster.RefusedError{Reason: fmt.Sprintf("%s holds %d shards: drain it first", id, len(held))}
+		return &base.RefusedError{Reason: fmt.Sprintf("%s holds %d shards: drain it first", id, len(held))}
 	}
 	n.State, n.Since = placement.Removed, f.now
 	return nil
@@ -232,10 +233,10 @@ func (f *fakeCluster) MoveReplica(ctx context.Context, shard placement.ShardID, 
 		return placement.Move{}, err
 	}
 	if _, known := f.placement.Shard(shard); !known {
-		return placement.Move{}, fmt.Errorf("%w: %d", cluster.ErrNoSuchShard, shard)
+		return placement.Move{}, fmt.Errorf("%w: %d", base.ErrNoSuchShard, shard)
 	}
 	if _, under := f.placement.MoveOf(shard); under {
-		return placement.Move{}, &cluster.RefusedError{Reason: "another move of the shard is under way"}
+		return placement.Move{}, &base.RefusedError{Reason: "another move of the shard is under way"}
 	}
 	m := placement.Move{ID: f.placement.NextMove, Shard: shard, Reason: "asked for", Started: f.now}
 	if to != "" {
@@ -264,7 +265,7 @@ func (f *fakeCluster) CancelMove(ctx context.Context, shard placement.ShardID) (
 	}
 	m, under := f.placement.MoveOf(shard)
 	if !under {
-		return m, &cluster.RefusedError{Reason: "the shard has no move"}
+		return m, &base.RefusedError{Reason: "the shard has no move"}
 	}
 	f.placement.Moves = slices.DeleteFunc(f.placement.Moves, func(one placement.Move) bool { return one == m })
 	return m, nil
@@ -277,7 +278,7 @@ func (f *fakeCluster) TransferLeader(ctx context.Context, shard placement.ShardI
 	}
 	g := f.groups[shard]
 	if g == nil {
-		return fmt.Errorf("%w: %d", cluster.ErrNoSuchShard, shard)
+		return fmt.Errorf("%w: %d", base.ErrNoSuchShard, shard)
 	}
 	for _, r := range g.Servers {
 		if r.Server.Node == to && r.Role == placement.Voter {
@@ -285,7 +286,7 @@ func (f *fakeCluster) TransferLeader(ctx context.Context, shard placement.ShardI
 			return nil
 		}
 	}
-	return &cluster.RefusedError{Reason: fmt.Sprintf("%s does not vote for shard %d", to, shard)}
+	return &base.RefusedError{Reason: fmt.Sprintf("%s does not vote for shard %d", to, shard)}
 }
 
 func (f *fakeCluster) CompareReplicas(ctx context.Context, report func(cluster.Comparison)) error {

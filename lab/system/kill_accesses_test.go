@@ -21,7 +21,7 @@ import (
 
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/bench/people"
-	"vertebra/cmd/vertebra/node"
+	"vertebra/cmd/vertebra/auditdir"
 	"vertebra/lab/testenv"
 )
 
@@ -62,7 +62,7 @@ func TestAuditLogSurvivesKill9(t *testing.T) {
 		t.Errorf("SIGTERM: %v", err)
 	}
 	t.Log(verify(0, "--data", data))
-	segments, err := filepath.Glob(filepath.Join(data, node.AuditDir, "*.audit"))
+	segments, err := filepath.Glob(filepath.Join(data, auditdir.Name, "*.audit"))
 	if err != nil || len(segments) == 0 {
 		t.Fatal(err, segments)
 	}

@@ -72,7 +72,7 @@ func findRecipient(code string, now time.Time, read func(string) (Organisation, 
 }
 
 // Closures mirrors the organisations that have closed or will close, for code that cannot wait for a view. It
-// implements cluster.TableCache, and is safe for concurrent use. In the zero value, all organisations are open.
+// implements jobapi.TableCache, and is safe for concurrent use. In the zero value, all organisations are open.
 type Closures struct {
 	mu     sync.RWMutex
 	byCode map[string]closure

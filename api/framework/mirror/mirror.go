@@ -16,7 +16,7 @@ type Mirror interface {
 // Set holds a node's mirrors by table.
 type Set map[record.Table]Mirror
 
-// Follower keeps a Mirror up to date, and implements cluster.TableCache. While the node reloads the table, readers keep
+// Follower keeps a Mirror up to date, and implements jobapi.TableCache. While the node reloads the table, readers keep
 // the previous mirror, so they never see part of a table. Only Current is safe for concurrent use.
 type Follower struct {
 	newMirror func() Mirror

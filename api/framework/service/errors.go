@@ -63,7 +63,7 @@ type ErrorMapping struct {
 	Issue func(err error) *fhir.Issue
 	// Code is the gRPC code. If it is codes.OK, the code follows from the HTTP status.
 	Code codes.Code
-	// If set, Retry is how long the client should wait before it retries. The delay of a cluster.RetryError takes
+	// If set, Retry is how long the client should wait before it retries. The delay of a base.RetryError takes
 	// precedence.
 	Retry time.Duration
 	// Fault marks an internal error, which is logged and reported as an unknown error. Issue is not used.

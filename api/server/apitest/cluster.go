@@ -12,8 +12,8 @@ import (
 
 	"vertebra/api/framework/service"
 	"vertebra/api/server/backend"
-	"vertebra/cluster"
 	"vertebra/cluster/background"
+	"vertebra/cluster/base"
 	"vertebra/index"
 	"vertebra/storage/record"
 	"vertebra/storage/record/prefetch"
@@ -27,12 +27,12 @@ type Cluster struct {
 	// Time is what Now returns.
 	Time time.Time
 	// The local replica is Stale old and lacks the last Behind mutations. Requests that it cannot serve go to the
-	// leader, or fail with cluster.ErrUnavailable if Leaderless is set.
+	// leader, or fail with base.ErrUnavailable if Leaderless is set.
 	Stale      time.Duration
 	Behind     uint64
 	Leaderless bool
 	// Mark is what MarkPauses returns, and Paused what PausedSince returns for a mark that is watched.
-	Mark   cluster.PauseMark
+	Mark   base.PauseMark
 	Paused bool
 	// If set, Version is the cluster version. The default is the newest.
 	Version int
@@ -80,18 +80,18 @@ func (c *Cluster) Defer(task func(context.Context)) {
 func (c *Cluster) Now() time.Time { return c.Time }
 
 // MarkPauses implements backend.Cluster.
-func (c *Cluster) MarkPauses() cluster.PauseMark { return c.Mark }
+func (c *Cluster) MarkPauses() base.PauseMark { return c.Mark }
 
 // PausedSince implements backend.Cluster.
-func (c *Cluster) PausedSince(_ context.Context, mark cluster.PauseMark) bool {
+func (c *Cluster) PausedSince(_ context.Context, mark base.PauseMark) bool {
 	return mark.Suspected || mark.Watched && c.Paused
 }
 
 // Shard implements backend.Cluster.
-func (c *Cluster) Shard(record.Subject) cluster.ShardID { return 1 }
+func (c *Cluster) Shard(record.Subject) base.ShardID { return 1 }
 
 // FirstShard implements backend.Cluster.
-func (c *Cluster) FirstShard(subject record.Subject) cluster.ShardID { return c.Shard(subject) }
+func (c *Cluster) FirstShard(subject record.Subject) base.ShardID { return c.Shard(subject) }
 
 // ShardCounts implements backend.Cluster.
 func (c *Cluster) ShardCounts() (first, now int) { return 1, 1 }
@@ -130,11 +130,11 @@ func (c *Cluster) Outbox() backend.Outbox { return nil }
 func (c *Cluster) Scheduler() *background.Scheduler { return nil }
 
 // Leaders implements backend.Cluster.
-func (c *Cluster) Leaders() []cluster.LeaderRange { return nil }
+func (c *Cluster) Leaders() []base.LeaderRange { return nil }
 
 // View implements backend.Cluster. Under a [prefetch.Hint], the view fails to read any other subject, as a node's view does
 // while that subject has a pending write.
-func (c *Cluster) View(ctx context.Context, subject record.Subject, f cluster.Freshness) (backend.View, error) {
+func (c *Cluster) View(ctx context.Context, subject record.Subject, f base.Freshness) (backend.View, error) {
 	if err := c.before(ctx, "View"); err != nil {
 		return nil, err
 	}
@@ -167,18 +167,18 @@ func (c *Cluster) ControlRecords(ctx context.Context, table record.Table) (all [
 }
 
 // choose returns the index and age of a read with the given freshness.
-func (c *Cluster) choose(shelf *recordtest.FakeShard, f cluster.Freshness) (at uint64, age time.Duration, err error) {
+func (c *Cluster) choose(shelf *recordtest.FakeShard, f base.Freshness) (at uint64, age time.Duration, err error) {
 	at = shelf.Index - min(c.Behind, shelf.Index)
 	reached := f.Position.Of(1).Index <= at+1
 	switch {
-	case reached && f.Level == cluster.Bounded && c.Stale <= f.MaxAge:
+	case reached && f.Level == base.Bounded && c.Stale <= f.MaxAge:
 		return at, c.Stale, nil
-	case reached && f.Level == cluster.Positioned, c.Leaderless && f.UnlessLeaderless:
-		return at, cluster.AgeUnknown, nil
+	case reached && f.Level == base.Positioned, c.Leaderless && f.UnlessLeaderless:
+		return at, base.AgeUnknown, nil
 	case c.Leaderless:
-		return 0, 0, &cluster.RetryError{Err: cluster.ErrUnavailable, After: time.Second}
+		return 0, 0, &base.RetryError{Err: base.ErrUnavailable, After: time.Second}
 	case f.Position.Of(1).Index > shelf.Index+1:
-		return 0, 0, cluster.ErrBadPosition
+		return 0, 0, base.ErrBadPosition
 	}
 	return shelf.Index, 0, nil
 }
@@ -189,7 +189,7 @@ func (c *Cluster) Update(ctx context.Context, subject record.Subject, request re
 		return backend.Commit{}, err
 	}
 	shelf, unlock := c.lock()
-	at, _, err := c.choose(shelf, cluster.Freshness{})
+	at, _, err := c.choose(shelf, base.Freshness{})
 	outcome, known := shelf.Outcomes[recordtest.Request{Slot: subject.Slot(), ID: request}]
 	unlock()
 	switch {
@@ -213,7 +213,7 @@ func (c *Cluster) Update(ctx context.Context, subject record.Subject, request re
 		case err == nil && c.Applied != nil:
 			err = c.Applied(m)
 		}
-		if errors.Is(err, cluster.ErrOutcomeUnknown) && m.Repeatable && repeats < 3 { // a node tries more often
+		if errors.Is(err, base.ErrOutcomeUnknown) && m.Repeatable && repeats < 3 { // a node tries more often
 			repeats++
 			shelf, unlock := c.lock()
 			at = shelf.Index // a node repeats it on a current view
@@ -243,7 +243,7 @@ func (c *Cluster) UpdateAll(ctx context.Context, asks []backend.Transaction) []b
 }
 
 // Search implements backend.Cluster by scanning the newest documents, regardless of freshness.
-func (c *Cluster) Search(ctx context.Context, q *index.Query, f cluster.Freshness) (backend.SearchResult, error) {
+func (c *Cluster) Search(ctx context.Context, q *index.Query, f base.Freshness) (backend.SearchResult, error) {
 	if err := c.before(ctx, "Search"); err != nil {
 		return backend.SearchResult{}, err
 	}
@@ -295,8 +295,8 @@ func (c *Cluster) Writes() uint64 {
 	return shelf.Index
 }
 
-func position(index uint64) cluster.Position {
-	return cluster.Position{}.With(cluster.LogPosition{Shard: 1, Index: index + 1})
+func position(index uint64) base.Position {
+	return base.Position{}.With(base.LogPosition{Shard: 1, Index: index + 1})
 }
 
 // view is the shard at one index.
@@ -336,7 +336,7 @@ func (v *view) History(key record.Key) iter.Seq2[record.Record, error] {
 func (v *view) Covers(record.Subject) bool { return true }
 
 // Position implements backend.View.
-func (v *view) Position() cluster.Position { return position(v.at) }
+func (v *view) Position() base.Position { return position(v.at) }
 
 // Age implements backend.View.
 func (v *view) Age() time.Duration { return v.age }

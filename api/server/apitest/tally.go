@@ -10,14 +10,15 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"github.com/tidwall/gjson"
 
-	"vertebra/cluster"
+	"vertebra/api/server/backend"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
 // StoredTally returns the true counts of a clinical audit by practice, three for each group. No client can get them, so
 // it decodes the records of the job with the given URL.
-func StoredTally(ctx context.Context, node *cluster.Node, jobURL string) (map[string][]int, error) {
-	job, err := readBodies(ctx, node, record.ControlPrefix+"bulk/"+path.Base(jobURL), record.BulkJobs)
+func StoredTally(ctx context.Context, c backend.Cluster, jobURL string) (map[string][]int, error) {
+	job, err := readBodies(ctx, c, record.ControlPrefix+"bulk/"+path.Base(jobURL), record.BulkJobs)
 	if err != nil {
 		return nil, err
 	}
@@ -25,7 +26,7 @@ func StoredTally(ctx context.Context, node *cluster.Node, jobURL string) (map[st
 	if subject == "" {
 		return tally, nil
 	}
-	pieces, err := readBodies(ctx, node, subject, record.BulkPieces)
+	pieces, err := readBodies(ctx, c, subject, record.BulkPieces)
 	if err != nil {
 		return nil, err
 	}
@@ -47,8 +48,8 @@ func StoredTally(ctx context.Context, node *cluster.Node, jobURL string) (map[st
 }
 
 // readBodies returns the concatenated bodies of a subject's records in a table, of which there must be one at least.
-func readBodies(ctx context.Context, node *cluster.Node, subject string, table record.Table) (all []byte, _ error) {
-	view, err := node.View(ctx, record.Subject(subject), cluster.Freshness{})
+func readBodies(ctx context.Context, c backend.Cluster, subject string, table record.Table) (all []byte, _ error) {
+	view, err := c.View(ctx, record.Subject(subject), base.Freshness{})
 	if err != nil {
 		return nil, err
 	}

@@ -8,20 +8,21 @@ import (
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
-	"vertebra/cluster"
 	"vertebra/cluster/background"
+	"vertebra/cluster/base"
+	"vertebra/cluster/jobs/jobapi"
 	"vertebra/cluster/versions"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
 
-// Cluster is implemented by a node and by apitest.Cluster. It is safe for concurrent use, and returns the errors of
-// package cluster or of the context.
+// Cluster is implemented by adapter.Node and by apitest.Cluster. It is safe for concurrent use, and returns the errors
+// of package base or of the context.
 type Cluster interface {
 	Topology
 
 	// View returns a consistent view of the subject's shard that is as fresh as asked for.
-	View(ctx context.Context, subject record.Subject, f cluster.Freshness) (View, error)
+	View(ctx context.Context, subject record.Subject, f base.Freshness) (View, error)
 	// Update runs rule in the subject's queue, applies its mutation, and returns when that is visible. The rule must be
 	// pure, because it runs again after a conflict.
 	//
@@ -33,15 +34,15 @@ type Cluster interface {
 	UpdateAll(ctx context.Context, txns []Transaction) []TransactionResult
 	// Search returns the matches of the query, each checked at the visible index at which
 	// [SearchResult.View] reads.
-	Search(ctx context.Context, q *index.Query, f cluster.Freshness) (SearchResult, error)
+	Search(ctx context.Context, q *index.Query, f base.Freshness) (SearchResult, error)
 	// ControlRecords linearizably reads all records of a table in the control group.
 	ControlRecords(ctx context.Context, table record.Table) ([]record.Record, error)
-	// Defer runs a short task that a response need not wait for; see [cluster.Node.Defer].
+	// Defer runs a short task that a response need not wait for; see cluster.Node.Defer.
 	Defer(task func(context.Context))
 	// MarkPauses and PausedSince find out whether a pause of the machine has made the look-ups of a request older than
-	// they seem; see [cluster.Node.MarkPauses].
-	MarkPauses() cluster.PauseMark
-	PausedSince(ctx context.Context, mark cluster.PauseMark) bool
+	// they seem; see cluster.Node.MarkPauses.
+	MarkPauses() base.PauseMark
+	PausedSince(ctx context.Context, mark base.PauseMark) bool
 	// Now returns the cluster's time, which records and timers use.
 	Now() time.Time
 	// Backfilled reports whether a backfill has finished in every shard.
@@ -68,33 +69,33 @@ type Topology interface {
 	// RemoteRoundTrip returns the longest round trip to another data centre, or 0 if there is none.
 	RemoteRoundTrip() time.Duration
 	// Shard returns the shard that holds a subject.
-	Shard(subject record.Subject) cluster.ShardID
+	Shard(subject record.Subject) base.ShardID
 	// FirstShard returns the shard that held a subject when the cluster was formed. No split or merge changes it.
-	FirstShard(subject record.Subject) cluster.ShardID
+	FirstShard(subject record.Subject) base.ShardID
 	// ShardCounts returns the number of data shards when the cluster was formed, and their number now.
 	ShardCounts() (first, now int)
 	// SameShard reports whether two subjects are known to be in one shard that this node serves.
 	SameShard(a, b record.Subject) bool
 	// Leaders returns the slot ranges that are led in this data centre, in order, with their leaders.
-	Leaders() []cluster.LeaderRange
+	Leaders() []base.LeaderRange
 }
 
 // Outbox lets an operator inspect and repeat the delivery of events.
 type Outbox interface {
 	// DeadLetters returns up to limit deliveries that have failed permanently.
-	DeadLetters(ctx context.Context, limit int) ([]cluster.DeadLetter, error)
+	DeadLetters(ctx context.Context, limit int) ([]jobapi.DeadLetter, error)
 	// Resend moves a dead letter back into its target's queue.
 	Resend(ctx context.Context, id string) error
 	// Discard deletes a dead letter.
 	Discard(ctx context.Context, id string) error
 	// RecentEvents lists the newest events about a subject.
-	RecentEvents(ctx context.Context, about record.Subject) ([]cluster.RecentEvent, error)
+	RecentEvents(ctx context.Context, about record.Subject) ([]jobapi.RecentEvent, error)
 	// Replay queues a target's deliveries of the events since a time again, and returns their number.
 	Replay(ctx context.Context, to record.Subject, since time.Time) (int, error)
 	// ReplayPart replays one page of events. It also returns the next cursor, or nil after the last page.
 	ReplayPart(
-		ctx context.Context, to record.Subject, since time.Time, after cluster.EventID,
-	) (int, *cluster.EventID, error)
+		ctx context.Context, to record.Subject, since time.Time, after jobapi.EventID,
+	) (int, *jobapi.EventID, error)
 }
 
 // View is one shard at one visible index. It is used by one goroutine and must
@@ -109,7 +110,7 @@ type ViewInfo interface {
 	// Covers reports whether the view also holds another subject, with the same freshness.
 	Covers(record.Subject) bool
 	// Position returns the log position of the view.
-	Position() cluster.Position
+	Position() base.Position
 	// Age bounds the view's staleness. It is 0 for a linearizable view.
 	Age() time.Duration
 	Close()
@@ -118,11 +119,11 @@ type ViewInfo interface {
 // The arguments and results of transactions.
 type (
 	// Transaction holds the arguments of [Cluster.Update].
-	Transaction = cluster.BatchTxn
+	Transaction = base.BatchTxn
 	// TransactionResult holds the results of [Cluster.Update].
-	TransactionResult = cluster.BatchResult
+	TransactionResult = base.BatchResult
 	// Commit is the result of a successful transaction.
-	Commit = cluster.TxnResult
+	Commit = base.TxnResult
 )
 
 // SearchResult is the result of a search.
@@ -131,7 +132,7 @@ type SearchResult struct {
 	Matches []index.Match
 	// TooMany reports that the query's limit was exceeded. Matches must not be used then.
 	TooMany  bool
-	Position cluster.Position
+	Position base.Position
 	Age      time.Duration
 	// View reads a shard at the position at which it was searched, so that its records still match.
 	View func(ctx context.Context, subject record.Subject) (View, error)
@@ -142,7 +143,7 @@ type SearchResult struct {
 }
 
 // WithView opens a view, calls rule with it, and closes it.
-func WithView(ctx context.Context, c Cluster, subject record.Subject, f cluster.Freshness, rule func(View) error) error {
+func WithView(ctx context.Context, c Cluster, subject record.Subject, f base.Freshness, rule func(View) error) error {
 	view, err := c.View(ctx, subject, f)
 	if err != nil {
 		return err
@@ -169,15 +170,15 @@ func ReadStaleFirst[T any](
 		value, _, found, err = Read[T](v, key)
 		return err
 	}
-	err = WithView(ctx, c, key.Subject, cluster.Recent(age), read)
+	err = WithView(ctx, c, key.Subject, base.Recent(age), read)
 	if err == nil && !found {
-		err = WithView(ctx, c, key.Subject, cluster.Freshness{}, read)
+		err = WithView(ctx, c, key.Subject, base.Freshness{}, read)
 	}
 	return value, found, err
 }
 
 // ViewFunc returns a people.ViewFunc with the given freshness.
-func ViewFunc(c Cluster, f cluster.Freshness) people.ViewFunc {
+func ViewFunc(c Cluster, f base.Freshness) people.ViewFunc {
 	return func(ctx context.Context, subject record.Subject, look func(record.Reader) error) error {
 		return WithView(ctx, c, subject, f, func(v View) error { return look(v) })
 	}

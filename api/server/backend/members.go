@@ -2,10 +2,8 @@ package backend
 
 import (
 	"net"
-	"slices"
 	"time"
 
-	"vertebra/cluster/membership"
 	"vertebra/cluster/placement"
 )
 
@@ -26,24 +24,6 @@ type Member struct {
 	Left bool `json:"-"`
 }
 
-// Members implements Topology.
-func (n Node) Members() []Member {
-	leaders := map[placement.ShardID]string{}
-	for _, s := range n.Table().Shards()[1:] {
-		leaders[placement.ShardID(s.ID)] = s.Leader()
-	}
-	state := n.Control().Directory.Load()
-	members := membersOf(state.Nodes, state.Placement, leaders)
-	if gossip := n.Control().Connections.Gossip; gossip != nil {
-		for _, seen := range gossip.Members() {
-			if i := slices.IndexFunc(members, func(m Member) bool { return m.ID == seen.ID }); i >= 0 {
-				members[i].Left = seen.Liveness == membership.Gone
-			}
-		}
-	}
-	return members
-}
-
 // NodeIDs returns the IDs of the nodes that have not been removed.
 func NodeIDs(c Topology) (ids []string) {
 	for _, m := range c.Members() {
@@ -52,9 +32,9 @@ func NodeIDs(c Topology) (ids []string) {
 	return ids
 }
 
-// membersOf describes the nodes that have not been removed. leaders has an entry for each data shard, with the raft ID
+// MembersOf describes the nodes that have not been removed. leaders has an entry for each data shard, with the raft ID
 // of its leader if that is known.
-func membersOf(nodes []placement.Node, p placement.Placement, leaders map[placement.ShardID]string) []Member {
+func MembersOf(nodes []placement.Node, p placement.Placement, leaders map[placement.ShardID]string) []Member {
 	members := []Member{}
 	for _, n := range nodes {
 		if n.State == placement.Removed {

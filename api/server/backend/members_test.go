@@ -26,7 +26,7 @@ func TestMembersHaveClientAddressesAndSlots(t *testing.T) {
 		{ID: "n2", Server: "n2@a", HTTP: "web:80", GRPC: "peer:9090", Holds: [][2]uint16{{0, 99}, {100, 4095}}},
 		{ID: "n3", Server: "n3@new"},
 	}
-	if got := membersOf(nodes, p, map[placement.ShardID]string{1: "n1@a", 2: ""}); !reflect.DeepEqual(got, want) {
+	if got := MembersOf(nodes, p, map[placement.ShardID]string{1: "n1@a", 2: ""}); !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 }

@@ -9,14 +9,14 @@ import (
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/api/services/events"
-	"vertebra/cluster"
+	"vertebra/cluster/jobs/jobapi"
 	"vertebra/storage/record"
 )
 
 // Traces returns the traces that remove the queued deliveries and the dead letters about erased people.
 func Traces() []service.Trace {
 	erase := func(tx *txn.Tx, rec record.Record, erased func(string) bool, _ time.Time) error {
-		var d cluster.Delivery
+		var d jobapi.Delivery
 		if json.Unmarshal(rec.Body, &d) == nil && events.IsAboutErased(d.Body, erased) {
 			tx.Delete(rec.Key)
 		}

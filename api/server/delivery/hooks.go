@@ -22,16 +22,17 @@ import (
 	"vertebra/api/server/backend"
 	"vertebra/api/server/outbound"
 	"vertebra/api/services/events"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
+	"vertebra/cluster/jobs/jobapi"
 	"vertebra/storage/record"
 )
 
 // Kind classifies a task. Webhooks get their own pool, so that slow endpoints cannot delay other tasks.
-func (*Outbox) Kind(key record.Key) cluster.TaskKind {
+func (*Outbox) Kind(key record.Key) jobapi.TaskKind {
 	if key.Table == record.Hooks && !events.IsTransfer(key) {
-		return cluster.TaskKind{Name: cluster.WebhookWork, MaxConcurrent: hookConcurrency}
+		return jobapi.TaskKind{Name: jobapi.WebhookWork, MaxConcurrent: hookConcurrency}
 	}
-	return cluster.TaskKind{}
+	return jobapi.TaskKind{}
 }
 
 const (
@@ -226,7 +227,7 @@ func (d *Deliverer) logHealth(id string, t hookAttempt) {
 // hookEnded reports whether a slightly stale read shows the webhook as deleted.
 func (d *Deliverer) hookEnded(id string) bool {
 	found := true
-	err := backend.WithView(context.Background(), d.Cluster, events.RegistrySubject, cluster.Recent(followAge), func(v backend.View) (err error) {
+	err := backend.WithView(context.Background(), d.Cluster, events.RegistrySubject, base.Recent(followAge), func(v backend.View) (err error) {
 		_, found, err = events.FindHook(v, id)
 		return err
 	})

@@ -13,13 +13,13 @@ import (
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/api/services/events"
-	"vertebra/cluster"
+	"vertebra/cluster/jobs/jobapi"
 	"vertebra/storage/record"
 )
 
 // Letter is a dead letter as an operator sees it.
 type Letter struct {
-	cluster.DeadLetter
+	jobapi.DeadLetter
 	// Workflow is set for a message to a mailbox, and EventType for a signal. Only a list in pages has them.
 	Workflow  string `json:"workflow,omitempty"`
 	EventType string `json:"eventType,omitempty"`
@@ -27,8 +27,8 @@ type Letter struct {
 
 // describeLetter adds what the stored record of a dead letter says about its age and its kind of content. A letter that
 // cannot be decoded stays without, so that it can still be listed and discarded.
-func describeLetter(letter cluster.DeadLetter, stored record.Record) Letter {
-	var d cluster.Delivery
+func describeLetter(letter jobapi.DeadLetter, stored record.Record) Letter {
+	var d jobapi.Delivery
 	if err := json.Unmarshal(stored.Body, &d); err != nil {
 		return Letter{DeadLetter: letter}
 	}
@@ -68,7 +68,7 @@ func abandon(tx *txn.Tx, now time.Time, all ...events.Abandoned) error {
 	if len(all) == 0 {
 		return nil
 	}
-	letters := map[string]cluster.QueuedDelivery{}
+	letters := map[string]jobapi.QueuedDelivery{}
 	for _, a := range all {
 		d, err := newDelivery(a.Notice)
 		if err != nil {
@@ -76,9 +76,9 @@ func abandon(tx *txn.Tx, now time.Time, all ...events.Abandoned) error {
 		}
 		d.To = tx.Subject()
 		name := cmp.Or(a.Letter, letterName(a.Since, 0, a.ID))
-		letters[name] = cluster.QueuedDelivery{Delivery: d, Since: a.Since, Reason: a.FailureReason}
+		letters[name] = jobapi.QueuedDelivery{Delivery: d, Since: a.Since, Reason: a.FailureReason}
 	}
-	writes, err := cluster.WriteDeadLetters(tx.Untracked(), tx.Subject(), letters, now)
+	writes, err := jobapi.WriteDeadLetters(tx.Untracked(), tx.Subject(), letters, now)
 	for _, w := range writes {
 		writeOnce(tx, w)
 	}

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"vertebra/api/services/events"
-	"vertebra/cluster"
+	"vertebra/cluster/jobs/jobapi"
 	"vertebra/storage/record"
 )
 
@@ -24,8 +24,8 @@ func TestLetterNamesItsWorkflowOrEventType(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		stored, _ := json.Marshal(cluster.QueuedDelivery{Delivery: d})
-		if got := describeLetter(cluster.DeadLetter{}, record.Record{Body: stored}); got != c.want {
+		stored, _ := json.Marshal(jobapi.QueuedDelivery{Delivery: d})
+		if got := describeLetter(jobapi.DeadLetter{}, record.Record{Body: stored}); got != c.want {
 			t.Errorf("got %+v, want %+v", got, c.want)
 		}
 	}
@@ -38,8 +38,8 @@ func TestAResentLetterKeepsItsAge(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		stored, _ := json.Marshal(cluster.QueuedDelivery{Delivery: d, Since: resent})
-		if got := describeLetter(cluster.DeadLetter{Since: resent}, record.Record{Body: stored}); got.Since != want {
+		stored, _ := json.Marshal(jobapi.QueuedDelivery{Delivery: d, Since: resent})
+		if got := describeLetter(jobapi.DeadLetter{Since: resent}, record.Record{Body: stored}); got.Since != want {
 			t.Errorf("%q: first tried at %d, want %d", name, got.Since, want)
 		}
 	}

@@ -16,7 +16,7 @@ import (
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/api/services/events"
-	"vertebra/cluster"
+	"vertebra/cluster/jobs/jobapi"
 	"vertebra/storage/record"
 )
 
@@ -69,8 +69,8 @@ func NewOutbox(post service.Mailboxes, notify ...NotifyFunc) *Outbox {
 type NotifyFunc func(record.Reader, service.Event) ([]service.Notice, error)
 
 // Rules returns the callbacks for the cluster's outbox.
-func (o *Outbox) Rules() *cluster.Outbox {
-	return &cluster.Outbox{
+func (o *Outbox) Rules() *jobapi.Outbox {
+	return &jobapi.Outbox{
 		Match: o.Match, Deliver: o.Deliver, Withheld: o.withholds, Readdress: o.readdress, Urgent: isUrgent,
 		Note: o.pauseNote,
 	}
@@ -81,8 +81,8 @@ func (o *Outbox) Rules() *cluster.Outbox {
 func isUrgent(e record.Event) bool { return !events.IsFact(e.Type) && e.Type != events.DeadLetterEvent }
 
 // Followers returns the in-memory mirrors of the control group tables that routing needs.
-func (o *Outbox) Followers() map[record.Table]cluster.TableCache {
-	return map[record.Table]cluster.TableCache{
+func (o *Outbox) Followers() map[record.Table]jobapi.TableCache {
+	return map[record.Table]jobapi.TableCache{
 		record.Subscriptions: o.book.Index,
 		record.Areas:         o.book.Areas,
 		record.EventStages:   o.book.Stages,
@@ -103,14 +103,14 @@ type mailboxDirectory struct {
 	owned map[string][]record.Subject
 }
 
-// Reset implements cluster.TableCache.
+// Reset implements jobapi.TableCache.
 func (m *mailboxDirectory) Reset() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.ids, m.owned = map[record.Subject]service.Addressee{}, map[string][]record.Subject{}
 }
 
-// Put implements cluster.TableCache. A mailbox with a corrupt registration exists, but matches no organisation.
+// Put implements jobapi.TableCache. A mailbox with a corrupt registration exists, but matches no organisation.
 func (m *mailboxDirectory) Put(key record.Key, body []byte) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -160,7 +160,7 @@ const (
 )
 
 // Match returns the deliveries for an event.
-func (o *Outbox) Match(v record.Reader, e cluster.Event) ([]cluster.Delivery, error) {
+func (o *Outbox) Match(v record.Reader, e jobapi.Event) ([]jobapi.Delivery, error) {
 	if e.Type == events.DeadLetterEvent {
 		if e.Replayed {
 			return nil, nil // the replay matches the original event
@@ -211,7 +211,7 @@ func (o *Outbox) Match(v record.Reader, e cluster.Event) ([]cluster.Delivery, er
 }
 
 // complete adds to a matched notification what its later checks and its dead letter need.
-func (o *Outbox) complete(n *events.Notice, e cluster.Event) {
+func (o *Outbox) complete(n *events.Notice, e jobapi.Event) {
 	n.AuditPatients = peopleOf(e.Subject, n.RecheckPatients)
 	n.Letter = letterName(e.Time, e.Ordinal, n.ID)
 	if len(n.Subscribers) > 0 && n.Subscribers[0].Organisation != "" {
@@ -269,7 +269,7 @@ func (o *Outbox) addressed(n service.Notice, about record.Subject, at time.Time)
 	return all
 }
 
-// The limits of cluster.Outbox: maxDeliveryBytes for one delivery, and portionBytes for one batch to a target.
+// The limits of jobapi.Outbox: maxDeliveryBytes for one delivery, and portionBytes for one batch to a target.
 const (
 	maxDeliveryBytes = 64 << 10
 	portionBytes     = 256 << 10
@@ -279,8 +279,8 @@ const (
 var errBehindTransfer = errors.New("a large message about the same person is still on its way")
 
 // deliveries addresses notifications to their targets.
-func (o *Outbox) deliveries(notices []events.Notice) ([]cluster.Delivery, error) {
-	all := make([]cluster.Delivery, 0, len(notices))
+func (o *Outbox) deliveries(notices []events.Notice) ([]jobapi.Delivery, error) {
+	all := make([]jobapi.Delivery, 0, len(notices))
 	for _, n := range notices {
 		if n.Queue != "" {
 			continue // queue endpoints are not supported; see package events
@@ -309,12 +309,12 @@ func (o *Outbox) deliveries(notices []events.Notice) ([]cluster.Delivery, error)
 }
 
 // newDelivery encodes a notification. The caller must set the target.
-func newDelivery(n events.Notice) (cluster.Delivery, error) {
+func newDelivery(n events.Notice) (jobapi.Delivery, error) {
 	body, err := n.Encode()
 	if err != nil {
-		return cluster.Delivery{}, err
+		return jobapi.Delivery{}, err
 	}
-	d := cluster.Delivery{Kind: kindMessage, Body: body, NeedsCheck: n.NeedsRecheck}
+	d := jobapi.Delivery{Kind: kindMessage, Body: body, NeedsCheck: n.NeedsRecheck}
 	if n.Relay == nil {
 		n.Body = body[len(body)-len(n.Body):] // the original may not outlive its view
 		d.Decoded = n
@@ -337,7 +337,7 @@ func newDelivery(n events.Notice) (cluster.Delivery, error) {
 }
 
 // noticeOf reverses newDelivery.
-func noticeOf(d cluster.Delivery) (events.Notice, error) {
+func noticeOf(d jobapi.Delivery) (events.Notice, error) {
 	if n, ok := d.Decoded.(events.Notice); ok {
 		return n, nil
 	}
@@ -350,14 +350,14 @@ func needsRedaction(n events.Notice) bool { return n.Redact && n.FailureReason !
 
 // Deliver returns the mutation that applies deliveries to one target. They are all of one kind, except that a mailbox
 // can receive both messages and transfers.
-func (o *Outbox) Deliver(v record.Reader, to record.Subject, given []cluster.Delivery, now time.Time) (record.Mutation, error) {
+func (o *Outbox) Deliver(v record.Reader, to record.Subject, given []jobapi.Delivery, now time.Time) (record.Mutation, error) {
 	tx := txn.Begin(v, to)
 	var drafts []service.Message
 	var refused []events.Abandoned
 	for _, d := range given {
 		n, err := noticeOf(d)
 		if err != nil {
-			return record.Mutation{}, fmt.Errorf("%w: %w", cluster.ErrUndeliverable, err)
+			return record.Mutation{}, fmt.Errorf("%w: %w", jobapi.ErrUndeliverable, err)
 		}
 		why, err := o.refusal(d, n)
 		if err != nil {
@@ -405,7 +405,7 @@ func (o *Outbox) Deliver(v record.Reader, to record.Subject, given []cluster.Del
 
 // refusal returns the reason, if any, for which a delivery becomes a dead letter at once. A missing mailbox is an error
 // instead, so that the outbox looks for it again.
-func (o *Outbox) refusal(d cluster.Delivery, n events.Notice) (string, error) {
+func (o *Outbox) refusal(d jobapi.Delivery, n events.Notice) (string, error) {
 	if n.FailureReason != "" && !d.Resent {
 		return n.FailureReason, nil
 	}
@@ -417,7 +417,7 @@ func (o *Outbox) refusal(d cluster.Delivery, n events.Notice) (string, error) {
 	case n.Mailbox == missingMailbox(n):
 		return missingMailboxReason(n), nil
 	case !found:
-		return "", fmt.Errorf("%w: no such mailbox", cluster.ErrNoneDeliverable)
+		return "", fmt.Errorf("%w: no such mailbox", jobapi.ErrNoneDeliverable)
 	case to.Strict && !to.Accepts(n.Workflow):
 		return "the mailbox is strict, and does not receive the workflow " + n.Workflow, nil
 	}
@@ -432,7 +432,7 @@ func newDraft(n events.Notice) (service.Message, error) {
 		m.Body, err = events.Unpack(n.Body)
 	}
 	if err != nil {
-		return service.Message{}, fmt.Errorf("%w: %w", cluster.ErrUndeliverable, err)
+		return service.Message{}, fmt.Errorf("%w: %w", jobapi.ErrUndeliverable, err)
 	}
 	return m, nil
 }

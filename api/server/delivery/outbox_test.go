@@ -9,7 +9,7 @@ import (
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/api/services/events"
-	"vertebra/cluster"
+	"vertebra/cluster/jobs/jobapi"
 	"vertebra/storage/record"
 	"vertebra/storage/record/recordtest"
 )
@@ -30,7 +30,7 @@ func TestUndeliverableNotices(t *testing.T) {
 	}
 	large := withoutContent(events.Notice{ID: "1", Mailbox: "NONE"}, "")
 	for _, n := range []events.Notice{{Mailbox: "NONE"}, large} {
-		if _, err := deliver(n); !errors.Is(err, cluster.ErrNoneDeliverable) {
+		if _, err := deliver(n); !errors.Is(err, jobapi.ErrNoneDeliverable) {
 			t.Errorf("%+v: %v", n, err)
 		}
 	}
@@ -54,7 +54,7 @@ func TestNothingOvertakesALargeMessage(t *testing.T) {
 	const person, another, mailbox = "9000000009", "9000000017", "X26ABC1"
 	o := NewOutbox(takingPost{})
 	o.mailboxes.Put(record.Key{Subject: mailbox}, []byte(mailbox))
-	about := func(subject record.Subject, parts int) []cluster.Delivery {
+	about := func(subject record.Subject, parts int) []jobapi.Delivery {
 		n := service.Notice{ID: fmt.Sprint(subject, parts), Mailbox: mailbox, Parts: service.Parts{Table: record.ReferralMessages, Count: parts}}
 		given, err := o.deliveries(o.addressed(n, subject, time.Time{}))
 		if err != nil {
@@ -73,7 +73,7 @@ func TestNothingOvertakesALargeMessage(t *testing.T) {
 	underWay := written{writes: m.Writes}
 	for name, c := range map[string]struct {
 		state written
-		given []cluster.Delivery
+		given []jobapi.Delivery
 		want  error
 	}{
 		"a small one behind it": {underWay, about(person, 0), errBehindTransfer},

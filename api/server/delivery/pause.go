@@ -9,7 +9,8 @@ import (
 	"vertebra/api/framework/txn"
 	"vertebra/api/server/backend"
 	"vertebra/api/services/events"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
+	"vertebra/cluster/jobs/jobapi"
 	"vertebra/storage/record"
 )
 
@@ -37,7 +38,7 @@ func (d *Deliverer) paused(ctx context.Context) (paused bool, err error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, pauseReadTimeout)
 	defer cancel()
-	err = backend.WithView(ctx, d.Cluster, PauseKey().Subject, cluster.Freshness{}, func(v backend.View) (err error) {
+	err = backend.WithView(ctx, d.Cluster, PauseKey().Subject, base.Freshness{}, func(v backend.View) (err error) {
 		_, paused, err = v.Get(PauseKey())
 		return err
 	})
@@ -51,13 +52,13 @@ func (d *Deliverer) paused(ctx context.Context) (paused bool, err error) {
 const pauseCheck = time.Minute
 
 // postponeHook is the job of a webhook during the pause.
-func postponeHook(context.Context) cluster.TimerFunc {
+func postponeHook(context.Context) jobapi.TimerFunc {
 	return func(v record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
 		return txn.Run(v, key.Subject, func(tx *txn.Tx) error { return events.ScheduleHook(tx, now.Add(pauseCheck)) })
 	}
 }
 
-// pauseNote implements cluster.Outbox.Note. A pause matters only if there are webhooks.
+// pauseNote implements jobapi.Outbox.Note. A pause matters only if there are webhooks.
 func (o *Outbox) pauseNote(control record.Reader) (string, error) {
 	_, restored, err := control.Get(PauseKey())
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/server/backend"
 	"vertebra/api/services/events"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
@@ -43,7 +43,7 @@ func (d *Deliverer) person(ctx context.Context, r Request) (a Response, err erro
 		return a, badOperation("nhsNumber is not an NHS number")
 	}
 	restricted := false
-	err = backend.WithView(ctx, d.Cluster, record.Subject(number), cluster.Freshness{}, func(v backend.View) (err error) {
+	err = backend.WithView(ctx, d.Cluster, record.Subject(number), base.Freshness{}, func(v backend.View) (err error) {
 		var all []events.Subscription
 		all, restricted, err = events.SubscriptionsAbout(v, number)
 		a.Subscriptions = nil

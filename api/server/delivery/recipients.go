@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"vertebra/api/services/events"
-	"vertebra/cluster"
+	"vertebra/cluster/jobs/jobapi"
 )
 
 // missingMailbox returns the target that holds the dead letters of an authority or an organisation without a mailbox.
@@ -53,9 +53,9 @@ func (o *Outbox) recipients(n events.Notice, at time.Time) []string {
 	return to
 }
 
-// readdress implements cluster.Outbox.Readdress. A notice for an authority or an organisation goes where a new one would
+// readdress implements jobapi.Outbox.Readdress. A notice for an authority or an organisation goes where a new one would
 // go, unless no mailbox receives it. Any other notice, such as a subscription's, belongs to its mailbox.
-func (o *Outbox) readdress(d cluster.Delivery, now time.Time) (cluster.Delivery, error) {
+func (o *Outbox) readdress(d jobapi.Delivery, now time.Time) (jobapi.Delivery, error) {
 	n, err := noticeOf(d)
 	if err != nil {
 		return d, nil // Deliver reports the error

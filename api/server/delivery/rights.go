@@ -14,7 +14,8 @@ import (
 	"vertebra/api/server/pauses"
 	"vertebra/api/server/registry"
 	"vertebra/api/services/events"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
+	"vertebra/cluster/jobs/jobapi"
 	"vertebra/storage/record"
 )
 
@@ -109,13 +110,13 @@ type systemsMirror struct {
 	revoked sync.Map // its keys are the records' Rest
 }
 
-// Reset implements cluster.TableCache.
+// Reset implements jobapi.TableCache.
 func (m *systemsMirror) Reset() {
 	m.Authorities.Reset()
 	m.revoked.Clear()
 }
 
-// Put implements cluster.TableCache.
+// Put implements jobapi.TableCache.
 func (m *systemsMirror) Put(key record.Key, body []byte) {
 	switch {
 	case key.Subject != registry.RevocationSubject:
@@ -155,9 +156,9 @@ func (c WithheldCounter) count(why reason) {
 	}
 }
 
-// withholds implements cluster.Outbox.Withheld. An abandoned delivery becomes a dead letter unless its patient is erased,
+// withholds implements jobapi.Outbox.Withheld. An abandoned delivery becomes a dead letter unless its patient is erased,
 // and is checked in full if an operator resends it.
-func (o *Outbox) withholds(d cluster.Delivery, get getFunc) (bool, error) {
+func (o *Outbox) withholds(d jobapi.Delivery, get getFunc) (bool, error) {
 	n, err := noticeOf(d)
 	if err != nil {
 		return false, nil // Deliver reports the error
@@ -175,7 +176,7 @@ const rightsAge = time.Second
 
 // getter returns the getFunc for a look-up that only reports the state of a right.
 func (d *Deliverer) getter(ctx context.Context) getFunc {
-	return getThrough(ctx, backend.ViewFunc(d.Cluster, cluster.Recent(rightsAge)))
+	return getThrough(ctx, backend.ViewFunc(d.Cluster, base.Recent(rightsAge)))
 }
 
 func getThrough(ctx context.Context, view people.ViewFunc) getFunc {
@@ -223,7 +224,7 @@ func (d *Deliverer) WithholdsMessage(ctx context.Context, m service.Message) (bo
 func (d *Deliverer) WithholdsSubscription(ctx context.Context, s events.Subscription) (withheld bool, err error) {
 	n := events.Notice{Subscribers: []events.Subscriber{s.Subscriber()}}
 	if s.Service == events.Messages {
-		recent := backend.ViewFunc(d.Cluster, cluster.Recent(rightsAge))
+		recent := backend.ViewFunc(d.Cluster, base.Recent(rightsAge))
 		if n.Recipient, err = d.Post.Owner(ctx, recent, s.Mailbox()); err != nil {
 			return false, err
 		}

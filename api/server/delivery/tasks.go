@@ -21,19 +21,20 @@ import (
 	"vertebra/api/server/backend"
 	"vertebra/api/server/outbound"
 	"vertebra/api/services/events"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
+	"vertebra/cluster/jobs/jobapi"
 	"vertebra/storage/record"
 )
 
 // Task is the timer task for record.Hooks. It sends a webhook's oldest queued signals, or transfers a large message to
 // its mailbox.
-func (d *Deliverer) Task(v record.Reader, key record.Key, now time.Time) (cluster.Job, error) {
+func (d *Deliverer) Task(v record.Reader, key record.Key, now time.Time) (jobapi.Job, error) {
 	if events.IsTransfer(key) {
 		return d.transfer(v, key)
 	}
 	paused, err := d.paused(context.Background())
 	if err != nil {
-		return nil, cluster.ErrLater
+		return nil, jobapi.ErrLater
 	}
 	if paused {
 		return postponeHook, nil
@@ -44,7 +45,7 @@ func (d *Deliverer) Task(v record.Reader, key record.Key, now time.Time) (cluste
 	}
 	end, ok := d.tracker.begin(status.Hook)
 	if !ok {
-		return nil, cluster.ErrLater
+		return nil, jobapi.ErrLater
 	}
 	batch, err := events.NextHookBatch(v, key)
 	if err != nil {
@@ -54,7 +55,7 @@ func (d *Deliverer) Task(v record.Reader, key record.Key, now time.Time) (cluste
 	if !status.Oldest.IsZero() {
 		d.tracker.wait.WithLabelValues(status.Hook).Observe(now.Sub(status.Oldest).Seconds())
 	}
-	return func(ctx context.Context) cluster.TimerFunc {
+	return func(ctx context.Context) jobapi.TimerFunc {
 		try := d.postAll(ctx, batch)
 		sent := events.SendResult{
 			Accepted: try.taken, Withheld: try.withheld, Failed: try.failed(), Reason: try.why, Delay: try.retryAfter,
@@ -154,7 +155,7 @@ const hookTimeout = 15 * time.Second
 func (d *Deliverer) post(ctx context.Context, n events.Notice, try *hookAttempt) reason {
 	var hook events.Subscription
 	var found bool
-	err := backend.WithView(ctx, d.Cluster, events.RegistrySubject, cluster.Freshness{}, func(v backend.View) (err error) {
+	err := backend.WithView(ctx, d.Cluster, events.RegistrySubject, base.Freshness{}, func(v backend.View) (err error) {
 		hook, found, err = events.FindHook(v, n.Hook)
 		return err
 	})
@@ -230,12 +231,12 @@ func retryAfter(resp *http.Response, now time.Time) (pause time.Duration) {
 }
 
 // transfer returns a job that copies a large message from the patient's shard to a mailbox.
-func (d *Deliverer) transfer(v record.Reader, key record.Key) (cluster.Job, error) {
+func (d *Deliverer) transfer(v record.Reader, key record.Key) (jobapi.Job, error) {
 	n, err := events.Transfer(v, key)
 	if err != nil {
 		return nil, err
 	}
-	return func(ctx context.Context) cluster.TimerFunc {
+	return func(ctx context.Context) jobapi.TimerFunc {
 		err := d.Fetch(ctx, n)
 		return service.Timer(func(tx *txn.Tx, key record.Key, now time.Time) error {
 			tx.BlindDelete(key)
@@ -261,7 +262,7 @@ func (d *Deliverer) Fetch(ctx context.Context, n events.Notice) error {
 	body, patient := n.Body, n.Patient()
 	if n.Parts != nil {
 		patient = n.Parts.Of
-		err := backend.WithView(ctx, d.Cluster, n.Parts.Subject(), cluster.Freshness{}, func(v backend.View) (err error) {
+		err := backend.WithView(ctx, d.Cluster, n.Parts.Subject(), base.Freshness{}, func(v backend.View) (err error) {
 			body, err = n.Parts.Read(v)
 			return err
 		})
@@ -287,7 +288,7 @@ func (d *Deliverer) Fetch(ctx context.Context, n events.Notice) error {
 // redact applies a patient's current redaction to a resource, for the mailbox to which it is addressed.
 func (d *Deliverer) redact(ctx context.Context, n fhir.Number, resource []byte) ([]byte, error) {
 	view := func(ctx context.Context, subject record.Subject, look func(record.Reader) error) error {
-		return backend.WithView(ctx, d.Cluster, subject, cluster.Freshness{}, func(v backend.View) error { return look(v) })
+		return backend.WithView(ctx, d.Cluster, subject, base.Freshness{}, func(v backend.View) error { return look(v) })
 	}
 	patient, err := people.Resolve(ctx, view, access.Caller{}, n, nil)
 	switch {

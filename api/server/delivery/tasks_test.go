@@ -16,7 +16,8 @@ import (
 	"vertebra/api/server/outbound"
 	"vertebra/api/services/demographics"
 	"vertebra/api/services/events"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
+	"vertebra/cluster/jobs/jobapi"
 	"vertebra/storage/record"
 )
 
@@ -28,8 +29,8 @@ type lateCluster struct {
 
 func (c lateCluster) Now() time.Time { return time.Unix(1, 0) }
 
-func (c lateCluster) View(_ context.Context, _ record.Subject, f cluster.Freshness) (backend.View, error) {
-	return lateView{record: c.record, here: f.Level == cluster.Linearizable}, nil
+func (c lateCluster) View(_ context.Context, _ record.Subject, f base.Freshness) (backend.View, error) {
+	return lateView{record: c.record, here: f.Level == base.Linearizable}, nil
 }
 
 type lateView struct {
@@ -90,9 +91,9 @@ type hidingCluster struct {
 	person record.Record
 }
 
-func (hidingCluster) MarkPauses() cluster.PauseMark { return cluster.PauseMark{} }
+func (hidingCluster) MarkPauses() base.PauseMark { return base.PauseMark{} }
 
-func (c hidingCluster) View(ctx context.Context, subject record.Subject, f cluster.Freshness) (backend.View, error) {
+func (c hidingCluster) View(ctx context.Context, subject record.Subject, f base.Freshness) (backend.View, error) {
 	if subject == c.person.Key.Subject {
 		return lateView{record: c.person, here: true}, nil
 	}
@@ -143,7 +144,7 @@ func TestWithheld(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if gone, err := NewOutbox(nil).Rules().Withheld(cluster.Delivery{Body: body, Resent: c.again}, unread); gone || !errors.Is(err, c.want) {
+		if gone, err := NewOutbox(nil).Rules().Withheld(jobapi.Delivery{Body: body, Resent: c.again}, unread); gone || !errors.Is(err, c.want) {
 			t.Errorf("%+v: %v, %v", c, gone, err)
 		}
 	}
@@ -151,7 +152,7 @@ func TestWithheld(t *testing.T) {
 
 type emptyCluster struct{ backend.Cluster }
 
-func (emptyCluster) View(context.Context, record.Subject, cluster.Freshness) (backend.View, error) {
+func (emptyCluster) View(context.Context, record.Subject, base.Freshness) (backend.View, error) {
 	return lateView{}, nil
 }
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"vertebra/api/server/backend"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
@@ -33,7 +33,7 @@ func mayLeadToPatient(subject record.Subject) bool {
 }
 
 // View implements Cluster.
-func (w auditedCluster) View(ctx context.Context, subject record.Subject, f cluster.Freshness) (View, error) {
+func (w auditedCluster) View(ctx context.Context, subject record.Subject, f base.Freshness) (View, error) {
 	auditSubject(ctx, subject)
 	view, err := w.Cluster.View(ctx, subject, f)
 	if err == nil && mayLeadToPatient(subject) {

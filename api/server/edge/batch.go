@@ -12,7 +12,7 @@ import (
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
@@ -31,17 +31,17 @@ func (s *batches) operation(name string, writing bool) operation {
 }
 
 // parseFreshness parses a Freshness message by the rules of freshnessOf.
-func parseFreshness(f *vertebrav1.Freshness) (cluster.Freshness, error) {
-	position, err := cluster.ParsePosition(f.GetAtLeast().GetToken())
+func parseFreshness(f *vertebrav1.Freshness) (base.Freshness, error) {
+	position, err := base.ParsePosition(f.GetAtLeast().GetToken())
 	if err != nil {
-		return cluster.Freshness{}, err
+		return base.Freshness{}, err
 	}
-	asked := cluster.Freshness{Position: position}
+	asked := base.Freshness{Position: position}
 	switch age := f.GetMaxAge().AsDuration(); {
 	case age > 0:
-		asked.Level, asked.MaxAge = cluster.Bounded, min(age, maxStaleness)
+		asked.Level, asked.MaxAge = base.Bounded, min(age, maxStaleness)
 	case f.GetMaxAge() == nil && !position.IsZero():
-		asked.Level = cluster.Positioned
+		asked.Level = base.Positioned
 	}
 	return asked, nil
 }
@@ -57,7 +57,7 @@ type task struct {
 }
 
 // task prepares an operation. The caller must attach an exchange.
-func (s *batches) task(caller access.Caller, f cluster.Freshness, of service.BatchTask) task {
+func (s *batches) task(caller access.Caller, f base.Freshness, of service.BatchTask) task {
 	t := task{BatchTask: of, call: &call{edge: s.edge, operation: s.operation(of.Name, of.Writes), caller: caller}}
 	if !of.Writes {
 		t.call.freshness = f
@@ -228,7 +228,7 @@ func (c *call) held(number string, records []*vertebrav1.Record) *vertebrav1.Hel
 }
 
 // positionMessage returns nil for the zero position.
-func positionMessage(p cluster.Position) *vertebrav1.Position {
+func positionMessage(p base.Position) *vertebrav1.Position {
 	if p.IsZero() {
 		return nil
 	}

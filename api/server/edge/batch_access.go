@@ -7,7 +7,7 @@ import (
 	"vertebra/api/fhir/issues"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/service"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 )
 
 // The operations of a batch pass the same checks as separate requests:
@@ -90,7 +90,7 @@ func (s *batches) identify(ctx context.Context, x *Exchange) (access.Caller, err
 
 // identifyAgain checks that the credentials with which a request or stream began are still valid. It waits for
 // admission like a read of the given freshness.
-func (s *batches) identifyAgain(ctx context.Context, f cluster.Freshness) error {
+func (s *batches) identifyAgain(ctx context.Context, f base.Freshness) error {
 	origin, class := exchangeOf(ctx), operation{effect: reads}.class(f)
 	ctx, cancel := context.WithTimeout(ctx, s.edge.limits.Wait)
 	defer cancel()
@@ -129,7 +129,7 @@ func (s *batches) rejectedTask(caller access.Caller, b service.Batch, i int, err
 	if i < s.edge.limits.BatchOperations {
 		of = taskOf(b, access.Caller{}, i)
 	}
-	t := s.task(caller, cluster.Freshness{}, of)
+	t := s.task(caller, base.Freshness{}, of)
 	t.reject(err)
 	return t
 }

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"vertebra/cluster"
 	"vertebra/cluster/admission"
 	"vertebra/cluster/background"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
@@ -32,7 +32,7 @@ func (s *batches) classify(tasks []task) {
 
 // admitBatch waits until a stream's batch of writes may be parsed. The caller's session may end during the wait, so it
 // then authenticates the caller again. The place must be left even after an error.
-func (s *batches) admitBatch(ctx context.Context, application string, f cluster.Freshness) (*admission.Place, error) {
+func (s *batches) admitBatch(ctx context.Context, application string, f base.Freshness) (*admission.Place, error) {
 	place, err := s.edge.writes.batches.Wait(ctx, application, 1)
 	if err == nil && place.Waited() {
 		err = s.identifyAgain(ctx, f)

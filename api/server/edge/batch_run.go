@@ -11,9 +11,9 @@ import (
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/service"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
-	"vertebra/cluster"
 	"vertebra/cluster/admission"
 	"vertebra/cluster/background"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
@@ -154,7 +154,7 @@ func taskOf(b service.Batch, caller access.Caller, i int) (t service.BatchTask) 
 
 // doAll runs tasks concurrently, but in order for each subject. It returns their results in task order, with their
 // combined position. made tracks the memory of the response.
-func (s *batches) doAll(ctx context.Context, hands *workerPool, name string, tasks []task, made *responseMemory) ([]*vertebrav1.Result, cluster.Position) {
+func (s *batches) doAll(ctx context.Context, hands *workerPool, name string, tasks []task, made *responseMemory) ([]*vertebrav1.Result, base.Position) {
 	ctx, span := s.edge.tracing.start(ctx, s.operation(name, false))
 	defer s.edge.tracing.end(span, &Exchange{})
 	results := make([]*vertebrav1.Result, len(tasks))
@@ -176,7 +176,7 @@ func (s *batches) doAll(ctx context.Context, hands *workerPool, name string, tas
 			results[i] = result(nil, unaccounted)
 		}
 	}
-	var position cluster.Position
+	var position base.Position
 	for i := range tasks {
 		position = position.Join(tasks[i].call.position)
 	}
@@ -234,7 +234,7 @@ func (s *batches) groupTasks(tasks []task) []taskGroup {
 			return append(others, together...)
 		}
 	}
-	return groupBy(tasks, true, func(t *task) cluster.ShardID { return s.edge.cluster.Shard(t.Subject) })
+	return groupBy(tasks, true, func(t *task) base.ShardID { return s.edge.cluster.Shard(t.Subject) })
 }
 
 // readsPerView limits the reads that run sequentially, because disks serve cache misses faster in parallel.

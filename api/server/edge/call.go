@@ -11,7 +11,7 @@ import (
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/api/server/backend"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
@@ -64,7 +64,7 @@ func (c *call) Path() string { return c.path }
 func (c *call) Search(ctx context.Context, q *index.Query) (service.SearchResult, error) {
 	found, err := c.edge.cluster.Search(ctx, q, c.freshness)
 	if err == nil && !found.TooMany {
-		c.observe(cluster.Position{}, found.Age)
+		c.observe(base.Position{}, found.Age)
 	}
 	open := found.View
 	found.View = func(ctx context.Context, subject record.Subject) (backend.View, error) {
@@ -75,7 +75,7 @@ func (c *call) Search(ctx context.Context, q *index.Query) (service.SearchResult
 		c.observe(view.Position(), 0)
 		return view, nil
 	}
-	found.TooMany = found.TooMany || errors.Is(err, cluster.ErrTooBroad)
+	found.TooMany = found.TooMany || errors.Is(err, base.ErrTooBroad)
 	return searchResult(found), err
 }
 

@@ -9,7 +9,7 @@ import (
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
@@ -58,7 +58,7 @@ func (d *loadTransaction) result(c *call, decided Commit, err error) (fhir.Respo
 
 // replay builds the response to a retry, from a view of the outcome's subject that includes the original write.
 func (e *Edge) replay(ctx context.Context, decided Commit, render service.ReplayFunc) (fhir.Response, error) {
-	view, err := e.cluster.View(ctx, decided.Replay.Subject, cluster.Freshness{Position: decided.Position})
+	view, err := e.cluster.View(ctx, decided.Replay.Subject, base.Freshness{Position: decided.Position})
 	if err != nil {
 		return fhir.Response{}, err
 	}

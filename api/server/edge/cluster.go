@@ -16,6 +16,4 @@ type (
 	TransactionResult = backend.TransactionResult
 	// Commit is the result of a successful transaction.
 	Commit = backend.Commit
-	// NodeCluster is a running node.
-	NodeCluster = backend.Node
 )

@@ -27,8 +27,8 @@ import (
 	"vertebra/api/server/backend"
 	"vertebra/api/server/pauses"
 	"vertebra/api/server/quota"
-	"vertebra/cluster"
 	"vertebra/cluster/background"
+	"vertebra/cluster/base"
 	"vertebra/cluster/shard/readtrace"
 	"vertebra/cluster/slowlog"
 )
@@ -230,11 +230,11 @@ const (
 )
 
 // class returns the admission class of a request.
-func (o operation) class(f cluster.Freshness) class {
+func (o operation) class(f base.Freshness) class {
 	switch {
 	case o.effect == writes:
 		return classWrite
-	case f.Level == cluster.Linearizable:
+	case f.Level == base.Linearizable:
 		return classRead
 	}
 	return classBounded
@@ -248,11 +248,11 @@ type call struct {
 	caller    access.Caller
 	// If set, behalf is the organisation that is included in request IDs.
 	behalf    string
-	freshness cluster.Freshness
+	freshness base.Freshness
 	// observing guards position and age while the handler runs, because it may read in parallel.
 	observing sync.Mutex
 	// position covers everything that was read or written, and is sent with the response.
-	position cluster.Position
+	position base.Position
 	// pauses confirms the permissions on which the request has relied.
 	pauses pauses.Check
 	// age tracks the oldest data read, for the Age header.
@@ -411,7 +411,7 @@ func (c *call) reply(a fhir.Response) *httpbody.HttpBody {
 }
 
 // observe records the position and age of a view for the response headers.
-func (c *call) observe(position cluster.Position, age time.Duration) {
+func (c *call) observe(position base.Position, age time.Duration) {
 	c.observing.Lock()
 	defer c.observing.Unlock()
 	if c.position.IsZero() {
@@ -419,7 +419,7 @@ func (c *call) observe(position cluster.Position, age time.Duration) {
 	} else {
 		c.position = c.position.Join(position)
 	}
-	if c.freshness.Level != cluster.Linearizable {
+	if c.freshness.Level != base.Linearizable {
 		c.age.observe(age)
 	}
 }

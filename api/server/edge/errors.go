@@ -22,7 +22,8 @@ import (
 	"vertebra/api/framework/txn"
 	"vertebra/api/server/audit"
 	"vertebra/api/server/quota"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
+	"vertebra/cluster/jobs/jobapi"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
@@ -144,34 +145,34 @@ func (all Services) Errors() []service.ErrorMapping {
 		{Name: "api.ErrEncodedBody", Is: service.Equals(ErrEncodedBody), Issue: always(encodedBody())},
 		{Name: "api.ErrNoOperation", Is: service.Equals(ErrNoOperation), Issue: always(issues.UnsupportedService())},
 		{Name: "api.ErrMayNotLoad", Is: service.Equals(ErrMayNotLoad), Issue: always(mayNotLoad())},
-		{Name: "cluster.ErrBadPosition", Is: service.Equals(cluster.ErrBadPosition), Issue: always(issues.WithStatus(http.StatusBadRequest, "value", "Invalid value in header 'Vertebra-Position'"))},
-		{Name: "cluster.ErrTooBroad", Is: service.Equals(cluster.ErrTooBroad), Issue: always(issues.TooManyMatches())},
-		{Name: "cluster.ErrOverloaded", Is: service.Equals(cluster.ErrOverloaded), Issue: always(tooManyRequests()), Retry: soon},
-		{Name: "cluster.ErrContended", Is: service.Equals(cluster.ErrContended), Issue: always(issues.ServiceUnavailable()), Code: codes.Aborted, Retry: soon},
-		{Name: "cluster.ErrReadOnly", Is: service.Equals(cluster.ErrReadOnly), Issue: always(issues.ServiceUnavailable()), Retry: later},
-		{Name: "cluster.ErrUnavailable", Is: service.Equals(cluster.ErrUnavailable), Issue: always(issues.ServiceUnavailable()), Retry: later},
-		{Name: "cluster.ErrOutcomeUnknown", Is: service.Equals(cluster.ErrOutcomeUnknown), Issue: always(issues.ServiceUnavailable()), Retry: later},
-		{Name: "cluster.ErrStale", Is: service.Equals(cluster.ErrStale), Issue: always(issues.ServiceUnavailable()), Retry: later},
-		{Name: "cluster.ErrClosed", Is: service.Equals(cluster.ErrClosed), Issue: always(issues.ServiceUnavailable()), Retry: later},
-		{Name: "cluster.ErrUnknownQuery", Is: service.Equals(cluster.ErrUnknownQuery), Issue: always(issues.ServiceUnavailable()), Retry: later}, // a node of another release
-		{Name: "cluster.ErrNoNode", Is: service.Equals(cluster.ErrNoNode), Fault: true},
-		{Name: "cluster.ErrCatchingUp", Is: service.Equals(cluster.ErrCatchingUp), Fault: true},
-		{Name: "cluster.ErrReverted", Is: service.Equals(cluster.ErrReverted), Fault: true},
-		{Name: "cluster.ErrRemoved", Is: service.Equals(cluster.ErrRemoved), Fault: true},
-		{Name: "cluster.ErrNoDeadLetter", Is: service.Equals(cluster.ErrNoDeadLetter), Issue: always(issues.WithStatus(http.StatusNotFound, "not-found", "There is no such dead letter"))},
-		{Name: "cluster.ErrUndeliverable", Is: service.Equals(cluster.ErrUndeliverable), Fault: true},
-		{Name: "cluster.ErrNoneDeliverable", Is: service.Equals(cluster.ErrNoneDeliverable), Fault: true},
-		{Name: "cluster.ErrTimersLeft", Is: service.Equals(cluster.ErrTimersLeft), Fault: true},
-		{Name: "cluster.ErrLater", Is: service.Equals(cluster.ErrLater), Fault: true},
-		{Name: "cluster.ErrDuplicateNode", Is: service.Equals(cluster.ErrDuplicateNode), Fault: true},
-		{Name: "cluster.ErrNotAdmitted", Is: service.Equals(cluster.ErrNotAdmitted), Fault: true},
-		{Name: "cluster.ErrTooOld", Is: service.Equals(cluster.ErrTooOld), Fault: true},
-		{Name: "cluster.ErrNotStandalone", Is: service.Equals(cluster.ErrNotStandalone), Fault: true},
-		{Name: "cluster.ErrStep", Is: service.Equals(cluster.ErrStep), Fault: true},
-		{Name: "cluster.ErrNoSuchNode", Is: service.Equals(cluster.ErrNoSuchNode), Fault: true},
-		{Name: "cluster.ErrNoSuchShard", Is: service.Equals(cluster.ErrNoSuchShard), Fault: true},
-		{Name: "cluster.RefusedError", Is: is[*cluster.RefusedError], Fault: true},
-		{Name: "cluster.RetryError", Is: is[*cluster.RetryError], Issue: always(issues.ServiceUnavailable()), Retry: later},
+		{Name: "cluster.ErrBadPosition", Is: service.Equals(base.ErrBadPosition), Issue: always(issues.WithStatus(http.StatusBadRequest, "value", "Invalid value in header 'Vertebra-Position'"))},
+		{Name: "cluster.ErrTooBroad", Is: service.Equals(base.ErrTooBroad), Issue: always(issues.TooManyMatches())},
+		{Name: "cluster.ErrOverloaded", Is: service.Equals(base.ErrOverloaded), Issue: always(tooManyRequests()), Retry: soon},
+		{Name: "cluster.ErrContended", Is: service.Equals(base.ErrContended), Issue: always(issues.ServiceUnavailable()), Code: codes.Aborted, Retry: soon},
+		{Name: "cluster.ErrReadOnly", Is: service.Equals(base.ErrReadOnly), Issue: always(issues.ServiceUnavailable()), Retry: later},
+		{Name: "cluster.ErrUnavailable", Is: service.Equals(base.ErrUnavailable), Issue: always(issues.ServiceUnavailable()), Retry: later},
+		{Name: "cluster.ErrOutcomeUnknown", Is: service.Equals(base.ErrOutcomeUnknown), Issue: always(issues.ServiceUnavailable()), Retry: later},
+		{Name: "cluster.ErrStale", Is: service.Equals(base.ErrStale), Issue: always(issues.ServiceUnavailable()), Retry: later},
+		{Name: "cluster.ErrClosed", Is: service.Equals(base.ErrClosed), Issue: always(issues.ServiceUnavailable()), Retry: later},
+		{Name: "cluster.ErrUnknownQuery", Is: service.Equals(base.ErrUnknownQuery), Issue: always(issues.ServiceUnavailable()), Retry: later}, // a node of another release
+		{Name: "cluster.ErrNoNode", Is: service.Equals(base.ErrNoNode), Fault: true},
+		{Name: "cluster.ErrCatchingUp", Is: service.Equals(base.ErrCatchingUp), Fault: true},
+		{Name: "cluster.ErrReverted", Is: service.Equals(base.ErrReverted), Fault: true},
+		{Name: "cluster.ErrRemoved", Is: service.Equals(base.ErrRemoved), Fault: true},
+		{Name: "cluster.ErrNoDeadLetter", Is: service.Equals(jobapi.ErrNoDeadLetter), Issue: always(issues.WithStatus(http.StatusNotFound, "not-found", "There is no such dead letter"))},
+		{Name: "cluster.ErrUndeliverable", Is: service.Equals(jobapi.ErrUndeliverable), Fault: true},
+		{Name: "cluster.ErrNoneDeliverable", Is: service.Equals(jobapi.ErrNoneDeliverable), Fault: true},
+		{Name: "cluster.ErrTimersLeft", Is: service.Equals(jobapi.ErrTimersLeft), Fault: true},
+		{Name: "cluster.ErrLater", Is: service.Equals(jobapi.ErrLater), Fault: true},
+		{Name: "cluster.ErrDuplicateNode", Is: service.Equals(base.ErrDuplicateNode), Fault: true},
+		{Name: "cluster.ErrNotAdmitted", Is: service.Equals(base.ErrNotAdmitted), Fault: true},
+		{Name: "cluster.ErrTooOld", Is: service.Equals(base.ErrTooOld), Fault: true},
+		{Name: "cluster.ErrNotStandalone", Is: service.Equals(base.ErrNotStandalone), Fault: true},
+		{Name: "cluster.ErrStep", Is: service.Equals(base.ErrStep), Fault: true},
+		{Name: "cluster.ErrNoSuchNode", Is: service.Equals(base.ErrNoSuchNode), Fault: true},
+		{Name: "cluster.ErrNoSuchShard", Is: service.Equals(base.ErrNoSuchShard), Fault: true},
+		{Name: "cluster.RefusedError", Is: is[*base.RefusedError], Fault: true},
+		{Name: "cluster.RetryError", Is: is[*base.RetryError], Issue: always(issues.ServiceUnavailable()), Retry: later},
 		{Name: "people.ErrCircle", Is: service.Equals(people.ErrCircle), Issue: always(issues.InvalidatedResource())},
 		{Name: "people.SupersededError", Is: is[*people.SupersededError], Fault: true},
 		{Name: "people.ErrCorrupt", Is: service.Equals(people.ErrCorrupt), Code: codes.DataLoss, Fault: true},
@@ -206,7 +207,7 @@ func (all Services) Errors() []service.ErrorMapping {
 		{Name: "audit.ErrUnwritable", Is: service.Equals(audit.ErrUnwritable), Issue: always(issues.ServiceUnavailable()), Retry: soon},
 		{Name: "audit.ErrNoLog", Is: service.Equals(audit.ErrNoLog), Fault: true},
 		{Name: "audit.ErrCorrupt", Is: service.Equals(audit.ErrCorrupt), Code: codes.DataLoss, Fault: true},
-		{Name: "cluster.ErrDamaged", Is: service.Equals(cluster.ErrDamaged), Code: codes.DataLoss, Fault: true},
+		{Name: "cluster.ErrDamaged", Is: service.Equals(base.ErrDamaged), Code: codes.DataLoss, Fault: true},
 		{Name: "index.ErrDamaged", Is: service.Equals(index.ErrDamaged), Code: codes.DataLoss, Fault: true},
 		{Name: "index.ErrNotSealed", Is: service.Equals(index.ErrNotSealed), Code: codes.DataLoss, Fault: true},
 		{Name: "index.ErrNoKey", Is: service.Equals(index.ErrNoKey), Code: codes.DataLoss, Fault: true},
@@ -299,7 +300,7 @@ func (f *errorMapper) failure(r service.ErrorMapping, err error) *Failure {
 	if errors.As(err, &over) {
 		failure.RetryAfter = max(over.RetryAfter, time.Second)
 	}
-	var retry *cluster.RetryError
+	var retry *base.RetryError
 	if r.Retry > 0 && errors.As(err, &retry) && retry.After > 0 {
 		failure.RetryAfter = retry.After
 	}

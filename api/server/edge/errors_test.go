@@ -19,7 +19,7 @@ import (
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
@@ -44,14 +44,14 @@ func TestErrorResponses(t *testing.T) {
 		{ErrBodyTooLarge, 413, codes.ResourceExhausted, "INVALID_VALUE", 0},
 		{ErrQueryTooLong, 414, codes.InvalidArgument, "INVALID_VALUE", 0},
 		{ErrEncodedBody, 415, codes.InvalidArgument, "UNSUPPORTED_SERVICE", 0},
-		{cluster.ErrOverloaded, 429, codes.ResourceExhausted, "TOO_MANY_REQUESTS", time.Second},
-		{&cluster.RetryError{Err: cluster.ErrOverloaded, After: 3 * time.Second}, 429, codes.ResourceExhausted, "TOO_MANY_REQUESTS", 3 * time.Second},
-		{&cluster.RetryError{Err: cluster.ErrReadOnly, After: 5 * time.Second}, 503, codes.Unavailable, "SERVICE_UNAVAILABLE", 5 * time.Second},
-		{&cluster.RetryError{Err: cluster.ErrUnavailable, After: 2 * time.Second}, 503, codes.Unavailable, "SERVICE_UNAVAILABLE", 2 * time.Second},
-		{cluster.ErrOutcomeUnknown, 503, codes.Unavailable, "SERVICE_UNAVAILABLE", 5 * time.Second},
-		{cluster.ErrContended, 503, codes.Aborted, "SERVICE_UNAVAILABLE", time.Second},
-		{cluster.ErrTooBroad, 200, codes.InvalidArgument, "TOO_MANY_MATCHES", 0},
-		{cluster.ErrBadPosition, 400, codes.InvalidArgument, "INVALID_VALUE", 0},
+		{base.ErrOverloaded, 429, codes.ResourceExhausted, "TOO_MANY_REQUESTS", time.Second},
+		{&base.RetryError{Err: base.ErrOverloaded, After: 3 * time.Second}, 429, codes.ResourceExhausted, "TOO_MANY_REQUESTS", 3 * time.Second},
+		{&base.RetryError{Err: base.ErrReadOnly, After: 5 * time.Second}, 503, codes.Unavailable, "SERVICE_UNAVAILABLE", 5 * time.Second},
+		{&base.RetryError{Err: base.ErrUnavailable, After: 2 * time.Second}, 503, codes.Unavailable, "SERVICE_UNAVAILABLE", 2 * time.Second},
+		{base.ErrOutcomeUnknown, 503, codes.Unavailable, "SERVICE_UNAVAILABLE", 5 * time.Second},
+		{base.ErrContended, 503, codes.Aborted, "SERVICE_UNAVAILABLE", time.Second},
+		{base.ErrTooBroad, 200, codes.InvalidArgument, "TOO_MANY_MATCHES", 0},
+		{base.ErrBadPosition, 400, codes.InvalidArgument, "INVALID_VALUE", 0},
 		{context.DeadlineExceeded, 503, codes.DeadlineExceeded, "SERVICE_UNAVAILABLE", 5 * time.Second},
 		{context.Canceled, 503, codes.Canceled, "SERVICE_UNAVAILABLE", 5 * time.Second},
 		{record.ErrTooLarge, 413, codes.ResourceExhausted, "INVALID_VALUE", 0},

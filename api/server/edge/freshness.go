@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 )
 
 // maxStaleness caps the staleness that a client can request.
@@ -20,24 +20,24 @@ const maxStaleness = 24 * time.Hour
 //
 // Unknown or invalid directives leave the read linearizable. All values of a repeated header apply, because the first
 // alone could allow older data than the client wants.
-func freshnessOf(x *Exchange) (cluster.Freshness, error) {
-	var f cluster.Freshness
+func freshnessOf(x *Exchange) (base.Freshness, error) {
+	var f base.Freshness
 	for _, text := range x.values(headerPosition) {
-		position, err := cluster.ParsePosition(text)
+		position, err := base.ParsePosition(text)
 		if err != nil {
-			return cluster.Freshness{}, err
+			return base.Freshness{}, err
 		}
 		f.Position = f.Position.Join(position)
 	}
 	ages, controls := x.values(headerMaxAge), x.values(headerCacheControl)
 	if len(ages) == 0 && strings.Join(controls, "") == "" {
 		if !f.Position.IsZero() {
-			f.Level = cluster.Positioned
+			f.Level = base.Positioned
 		}
 		return f, nil
 	}
 	if age := maxAge(ages, controls, len(x.values(headerVia)) > 0); age > 0 {
-		f.Level, f.MaxAge = cluster.Bounded, age
+		f.Level, f.MaxAge = base.Bounded, age
 	}
 	return f, nil
 }
@@ -96,7 +96,7 @@ type age struct {
 func (a *age) observe(old time.Duration) {
 	a.reported = true
 	switch {
-	case old == cluster.AgeUnknown:
+	case old == base.AgeUnknown:
 		a.unknown = true
 	case old > 0:
 		if at := time.Now().Add(-old); a.asOf.IsZero() || at.Before(a.asOf) {

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
@@ -25,8 +25,8 @@ func TestAgeGrows(t *testing.T) {
 		{"the second is the oldest", []time.Duration{s, 7 * s}, 8 * s, true},
 		{"proved", []time.Duration{0, 0}, 0, true},
 		{"proved in part", []time.Duration{0, 2 * s}, 3 * s, true},
-		{"known in part", []time.Duration{2 * s, cluster.AgeUnknown}, 0, false},
-		{"known in the other part", []time.Duration{cluster.AgeUnknown, 2 * s}, 0, false},
+		{"known in part", []time.Duration{2 * s, base.AgeUnknown}, 0, false},
+		{"known in the other part", []time.Duration{base.AgeUnknown, 2 * s}, 0, false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var a age
@@ -48,9 +48,9 @@ type agedCluster struct {
 	opened int
 }
 
-func (a *agedCluster) Shard(record.Subject) cluster.ShardID { return 1 }
+func (a *agedCluster) Shard(record.Subject) base.ShardID { return 1 }
 
-func (a *agedCluster) View(context.Context, record.Subject, cluster.Freshness) (View, error) {
+func (a *agedCluster) View(context.Context, record.Subject, base.Freshness) (View, error) {
 	a.opened++
 	return agedView{old: a.old}, nil
 }
@@ -70,14 +70,14 @@ func TestSharedViewAges(t *testing.T) {
 	for _, c := range []struct {
 		says   string
 		old    time.Duration
-		asked  cluster.Freshness
+		asked  base.Freshness
 		ages   []time.Duration // of reads a second apart
 		opened int
 	}{
-		{"may be old", s, cluster.Freshness{Level: cluster.Bounded, MaxAge: 3 * s}, []time.Duration{s, 2 * s, 3 * s, s}, 2},
-		{"proved", 0, cluster.Freshness{Level: cluster.Bounded, MaxAge: s}, []time.Duration{0, 0, 0, 0}, 1},
-		{"linearizable", 0, cluster.Freshness{}, []time.Duration{0, 0, 0, 0}, 1},
-		{"unknown", cluster.AgeUnknown, cluster.Freshness{Level: cluster.Positioned}, []time.Duration{-1, -1, -1, -1}, 1},
+		{"may be old", s, base.Freshness{Level: base.Bounded, MaxAge: 3 * s}, []time.Duration{s, 2 * s, 3 * s, s}, 2},
+		{"proved", 0, base.Freshness{Level: base.Bounded, MaxAge: s}, []time.Duration{0, 0, 0, 0}, 1},
+		{"linearizable", 0, base.Freshness{}, []time.Duration{0, 0, 0, 0}, 1},
+		{"unknown", base.AgeUnknown, base.Freshness{Level: base.Positioned}, []time.Duration{-1, -1, -1, -1}, 1},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			over := &agedCluster{old: c.old}

@@ -23,7 +23,7 @@ import (
 	"vertebra/api/framework/access"
 	"vertebra/api/server/backend"
 	"vertebra/api/server/release"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
@@ -212,7 +212,7 @@ func (g *gateway) describeService(ctx context.Context, w http.ResponseWriter, r 
 		return
 	}
 	w.Header().Set(headerContentType, "text/plain")
-	fresh := cluster.Recent(time.Second)
+	fresh := base.Recent(time.Second)
 	err := backend.ViewFunc(g.edge.cluster, fresh)(ctx, record.ControlPrefix, func(r record.Reader) error {
 		_, _, err := r.Get(record.Key{Subject: record.ControlPrefix, Table: record.PointerPermissions})
 		return err

@@ -4,7 +4,7 @@ import (
 	"io"
 	"net/http"
 
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 )
 
 // ServeUnavailable responds as the request's service does while the cluster is unavailable. The sandbox uses it to
@@ -14,5 +14,5 @@ func (e *Edge) ServeUnavailable(w http.ResponseWriter, r *http.Request) {
 	_, _ = io.Copy(io.Discard, r.Body)
 	g := &gateway{edge: e}
 	ctx, x := g.begin(w, r)
-	g.reject(ctx, w, x, cluster.ErrUnavailable)
+	g.reject(ctx, w, x, base.ErrUnavailable)
 }

@@ -14,7 +14,7 @@ import (
 	"vertebra/api/framework/txn"
 	"vertebra/api/server/backend"
 	"vertebra/api/server/quota"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
@@ -117,10 +117,10 @@ func LimitAdminCalls(e *Edge) []service.AdminCall {
 			Cluster     quota.Limits            `json:"cluster"`
 			Application *quota.ApplicationLimit `json:"application,omitempty"`
 		}
-		err := e.rates.read(ctx, cluster.Freshness{}, limitsKey, &shown.Cluster)
+		err := e.rates.read(ctx, base.Freshness{}, limitsKey, &shown.Cluster)
 		if application := query.Get("application"); err == nil && application != "" {
 			shown.Application = &quota.ApplicationLimit{}
-			err = e.rates.read(ctx, cluster.Freshness{}, ownLimitKey(application), shown.Application)
+			err = e.rates.read(ctx, base.Freshness{}, ownLimitKey(application), shown.Application)
 		}
 		return shown, err
 	}

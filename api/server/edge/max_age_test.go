@@ -8,13 +8,13 @@ import (
 
 	"google.golang.org/grpc/metadata"
 
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 )
 
 func TestAReadIsStaleOnlyIfItsClientAsked(t *testing.T) {
 	const current, positioned = 0, -1
 	const squid, via = "Cache-Control: max-age=259200", "Via: 1.1 proxy (squid)"
-	position := "Vertebra-Position: " + cluster.Position{}.With(cluster.LogPosition{Shard: 1, Index: 7}).String()
+	position := "Vertebra-Position: " + base.Position{}.With(base.LogPosition{Shard: 1, Index: 7}).String()
 	for name, test := range map[string]struct {
 		headers []string
 		seconds time.Duration
@@ -47,12 +47,12 @@ func TestAReadIsStaleOnlyIfItsClientAsked(t *testing.T) {
 			header.Add(key, value)
 			sent.Append(key, value)
 		}
-		want := cluster.Freshness{Level: cluster.Bounded, MaxAge: test.seconds * time.Second}
+		want := base.Freshness{Level: base.Bounded, MaxAge: test.seconds * time.Second}
 		switch test.seconds {
 		case current:
-			want = cluster.Freshness{}
+			want = base.Freshness{}
 		case positioned:
-			want = cluster.Freshness{Level: cluster.Positioned}
+			want = base.Freshness{Level: base.Positioned}
 		}
 		for _, x := range []*Exchange{{carrier: httpCarrier{in: header}}, {carrier: metadataCarrier{in: sent}}} {
 			got, err := freshnessOf(x)

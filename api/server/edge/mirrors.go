@@ -8,7 +8,7 @@ import (
 
 	"vertebra/api/framework/mirror"
 	"vertebra/api/server/backend"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
@@ -20,7 +20,7 @@ func (e *Edge) mirrored(ctx context.Context, age time.Duration, fn func(record.R
 	if err != nil {
 		return err
 	}
-	recent := cluster.Recent(age)
+	recent := base.Recent(age)
 	recent.Tables = slices.Collect(maps.Keys(earlier))
 	return backend.WithView(ctx, e.cluster, subject, recent, func(v backend.View) error {
 		mirrors, err := e.mirrors(ctx) // a reload may have replaced them

@@ -5,7 +5,7 @@ import (
 
 	"vertebra/api/framework/access"
 	"vertebra/api/server/backend"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 )
 
 // admitProxy returns ErrNoAccess if the caller is a proxy, unless the operation admits proxies and a role is in force.
@@ -21,7 +21,7 @@ func (e *Edge) admitProxy(ctx context.Context, op operation, caller *access.Call
 	}
 	for i := range e.services {
 		if s := &e.services[i]; s.Access.ProxyInForce != nil {
-			view := backend.ViewFunc(e.rawCluster(), cluster.Freshness{})
+			view := backend.ViewFunc(e.rawCluster(), base.Freshness{})
 			if inForce, err := s.Access.ProxyInForce(ctx, view, *caller); inForce || err != nil {
 				return err
 			}

@@ -14,7 +14,7 @@ import (
 	"vertebra/api/framework/service"
 	"vertebra/api/server/backend"
 	"vertebra/api/server/quota"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
@@ -161,10 +161,10 @@ func (r *rates) readOwn(ctx context.Context, application string, into *applicati
 }
 
 // localReplica accepts the local replica's data, however stale.
-var localReplica = cluster.Freshness{Level: cluster.Positioned}
+var localReplica = base.Freshness{Level: base.Positioned}
 
 // read decodes a record of limits. It leaves into unchanged if there is none.
-func (r *rates) read(ctx context.Context, f cluster.Freshness, key record.Key, into any) error {
+func (r *rates) read(ctx context.Context, f base.Freshness, key record.Key, into any) error {
 	return backend.WithView(ctx, r.edge.cluster, key.Subject, f, func(v View) error {
 		rec, found, err := v.Get(key)
 		if err != nil || !found {

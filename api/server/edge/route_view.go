@@ -3,7 +3,7 @@ package edge
 import (
 	"context"
 
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
@@ -13,16 +13,16 @@ func (c *routeCall) View(ctx context.Context, subject record.Subject, fn func(re
 	if err != nil {
 		return err
 	}
-	if freshness.Level == cluster.Positioned {
+	if freshness.Level == base.Positioned {
 		// The writes of a route return no position, so no position would cover the client's own.
-		freshness = cluster.Freshness{}
+		freshness = base.Freshness{}
 	}
 	view, err := c.on.edge.cluster.View(ctx, subject, freshness)
 	if err != nil {
 		return err
 	}
 	defer view.Close()
-	if freshness.Level == cluster.Bounded {
+	if freshness.Level == base.Bounded {
 		c.age.observe(view.Age())
 	}
 	if age, known := c.age.now(); known {

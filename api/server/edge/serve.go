@@ -20,7 +20,7 @@ import (
 	"vertebra/api/framework/ordering"
 	"vertebra/api/framework/service"
 	"vertebra/api/server/audit"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
@@ -59,8 +59,8 @@ func (s *serviceHost) Serve(ctx context.Context, o service.Operation, handle fun
 	}
 	// Freshness determines the admission class, so parse it now. Clients expect its errors only after authentication.
 	freshness, unreadable := freshnessOf(c.Exchange)
-	if o.Dated && freshness.Level == cluster.Positioned {
-		freshness.Level = cluster.Linearizable
+	if o.Dated && freshness.Level == base.Positioned {
+		freshness.Level = base.Linearizable
 	}
 	c.freshness = freshness
 	in, err := e.enter(ctx, op.class(freshness), c.Exchange)
@@ -190,7 +190,7 @@ func (s *serviceHost) translateError(err error) error {
 // translate translates the failure to a service's codes.
 func (f *Failure) translate(s *service.Module) {
 	var translated error
-	unknown := errors.Is(f.Cause, cluster.ErrOutcomeUnknown) || errors.Is(f.Cause, context.DeadlineExceeded) ||
+	unknown := errors.Is(f.Cause, base.ErrOutcomeUnknown) || errors.Is(f.Cause, context.DeadlineExceeded) ||
 		errors.Is(f.Cause, ordering.ErrUnfinished)
 	switch {
 	case errors.As(f.Cause, new(bodyError)):
@@ -259,11 +259,11 @@ func (s *serviceHost) Strict() bool {
 }
 
 // IsRetryable implements service.Cluster.
-func (s *serviceHost) IsRetryable(err error) bool { return service.Is[*cluster.RetryError](err) }
+func (s *serviceHost) IsRetryable(err error) bool { return service.Is[*base.RetryError](err) }
 
 // IsOutcomeUnknown implements service.Cluster.
 func (s *serviceHost) IsOutcomeUnknown(err error) bool {
-	return errors.Is(err, cluster.ErrOutcomeUnknown)
+	return errors.Is(err, base.ErrOutcomeUnknown)
 }
 
 // supports reports whether every node supports a cluster version. Without a cluster, as in a restore, no node is older.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/cluster/shard/readtrace"
 	"vertebra/storage/record"
 )
@@ -15,16 +15,16 @@ import (
 type sharedView struct {
 	cluster Cluster
 	view    View // nil if none is open
-	shard   cluster.ShardID
+	shard   base.ShardID
 	opened  time.Time
 	// events is what a read that reuses the view adds to its trace. It has waited if the read that opened the view did.
 	events readtrace.Events
 }
 
 // open returns a view of the subject's shard, and a function to call after the read.
-func (s *sharedView) open(ctx context.Context, subject record.Subject, f cluster.Freshness) (View, func(), error) {
+func (s *sharedView) open(ctx context.Context, subject record.Subject, f base.Freshness) (View, func(), error) {
 	shard := s.cluster.Shard(subject)
-	if s.view != nil && s.shard == shard && s.view.Covers(subject) && (f.Level != cluster.Bounded || s.age() <= f.MaxAge) {
+	if s.view != nil && s.shard == shard && s.view.Covers(subject) && (f.Level != base.Bounded || s.age() <= f.MaxAge) {
 		readtrace.From(ctx).Note(s.events)
 		return s.view, leaveOpen, nil
 	}

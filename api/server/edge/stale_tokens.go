@@ -6,7 +6,7 @@ import (
 
 	"vertebra/api/framework/service"
 	"vertebra/api/server/tokens"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 )
 
 // forAuthentication returns the context in which the caller of a request is authenticated. Only a read that accepts
@@ -33,12 +33,12 @@ func (s *serviceHost) admitAfterPause(ctx context.Context, c *call, o service.Op
 
 // identifyWrites authenticates the caller again if a batch that accepts stale data contains writes, and rejects the
 // writes if that fails.
-func (s *batches) identifyWrites(ctx context.Context, f cluster.Freshness, tasks []task) {
+func (s *batches) identifyWrites(ctx context.Context, f base.Freshness, tasks []task) {
 	isWrite := func(t task) bool { return t.Writes && t.Err == nil }
-	if f.Level == cluster.Linearizable || !slices.ContainsFunc(tasks, isWrite) {
+	if f.Level == base.Linearizable || !slices.ContainsFunc(tasks, isWrite) {
 		return
 	}
-	if err := s.identifyAgain(ctx, cluster.Freshness{}); err != nil {
+	if err := s.identifyAgain(ctx, base.Freshness{}); err != nil {
 		for i := range tasks {
 			if isWrite(tasks[i]) {
 				tasks[i].reject(err)
@@ -48,9 +48,9 @@ func (s *batches) identifyWrites(ctx context.Context, f cluster.Freshness, tasks
 }
 
 // freshnessOfAll returns the freshness that some tasks of one batch need together. There must be at least one index.
-func freshnessOfAll(tasks []task, indexes []int) cluster.Freshness {
+func freshnessOfAll(tasks []task, indexes []int) base.Freshness {
 	if slices.ContainsFunc(indexes, func(i int) bool { return tasks[i].Writes }) {
-		return cluster.Freshness{}
+		return base.Freshness{}
 	}
 	return tasks[indexes[0]].call.freshness
 }

@@ -12,7 +12,7 @@ import (
 	"vertebra/api/framework/txn"
 	"vertebra/api/server/backend"
 	"vertebra/api/server/pauses"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
@@ -24,7 +24,7 @@ type store struct {
 	call *call
 }
 
-func (s *store) observe(p cluster.Position) {
+func (s *store) observe(p base.Position) {
 	if s.call != nil {
 		s.call.observe(p, 0)
 	}
@@ -32,7 +32,7 @@ func (s *store) observe(p cluster.Position) {
 
 // View implements service.Store.
 func (s *store) View(ctx context.Context, subject record.Subject, fn func(record.Reader) error) error {
-	view, err := s.edge.cluster.View(ctx, subject, cluster.Freshness{})
+	view, err := s.edge.cluster.View(ctx, subject, base.Freshness{})
 	if err != nil {
 		return err
 	}
@@ -44,11 +44,11 @@ func (s *store) View(ctx context.Context, subject record.Subject, fn func(record
 }
 
 // within returns the freshness of data that may be up to age old.
-func within(age time.Duration) cluster.Freshness {
+func within(age time.Duration) base.Freshness {
 	if age > 0 {
-		return cluster.Recent(age)
+		return base.Recent(age)
 	}
-	return cluster.Freshness{}
+	return base.Freshness{}
 }
 
 // Within implements service.Store.
@@ -67,7 +67,7 @@ func (s *store) Since(r record.Reader) people.ViewFunc {
 	if !ok {
 		return s.Within(0)
 	}
-	return backend.ViewFunc(s.edge.cluster, cluster.Freshness{Level: cluster.Positioned, Position: view.Position()})
+	return backend.ViewFunc(s.edge.cluster, base.Freshness{Level: base.Positioned, Position: view.Position()})
 }
 
 // Update implements service.Store.
@@ -86,8 +86,8 @@ func (s *store) UpdateOnce(ctx context.Context, subject record.Subject, request 
 	s.observe(decided.Position)
 	if _, isPatient := fhir.ParseNumber(string(subject)); isPatient && decided.Replay != nil {
 		err := s.View(ctx, subject, func(r record.Reader) error { return rejectErased(r, subject) })
-		if service.Is[*cluster.RetryError](err) {
-			return nil, cluster.ErrOutcomeUnknown // that error would imply that nothing has changed
+		if service.Is[*base.RetryError](err) {
+			return nil, base.ErrOutcomeUnknown // that error would imply that nothing has changed
 		}
 		if err != nil {
 			return nil, err
@@ -132,14 +132,14 @@ func (s *store) RunProcedure(ctx context.Context, p alias.Procedure) error {
 
 // Search implements service.Store.
 func (s *store) Search(ctx context.Context, q *index.Query) (service.SearchResult, error) {
-	found, err := s.edge.cluster.Search(ctx, q, cluster.Freshness{})
+	found, err := s.edge.cluster.Search(ctx, q, base.Freshness{})
 	return searchResult(found), err
 }
 
 // SearchWithin implements service.Store.
 func (s *store) SearchWithin(ctx context.Context, age time.Duration, q *index.Query) (service.SearchResult, error) {
 	found, err := s.edge.cluster.Search(ctx, q, within(age))
-	if errors.Is(err, cluster.ErrTooBroad) {
+	if errors.Is(err, base.ErrTooBroad) {
 		return service.SearchResult{TooMany: true}, nil
 	}
 	return searchResult(found), err

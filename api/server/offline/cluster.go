@@ -6,8 +6,8 @@ import (
 
 	"vertebra/api/framework/service"
 	"vertebra/api/server/backend"
-	"vertebra/cluster"
 	"vertebra/cluster/background"
+	"vertebra/cluster/base"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
@@ -17,7 +17,7 @@ import (
 type memoryCluster struct{ *state }
 
 // View implements backend.Cluster.
-func (c memoryCluster) View(context.Context, record.Subject, cluster.Freshness) (backend.View, error) {
+func (c memoryCluster) View(context.Context, record.Subject, base.Freshness) (backend.View, error) {
 	return c, nil
 }
 
@@ -47,7 +47,7 @@ func (c memoryCluster) UpdateAll(_ context.Context, txns []backend.Transaction) 
 
 // Search implements backend.Cluster, for the queries of duplicate checks. Those without a sieve look for near matches,
 // which may be outside the engine, and find none: the caller pairs them, and passes them to Engine.AddDuplicates.
-func (c memoryCluster) Search(_ context.Context, q *index.Query, _ cluster.Freshness) (backend.SearchResult, error) {
+func (c memoryCluster) Search(_ context.Context, q *index.Query, _ base.Freshness) (backend.SearchResult, error) {
 	if q.Sieve == nil {
 		return backend.SearchResult{}, nil
 	}
@@ -80,10 +80,10 @@ func (memoryCluster) Outbox() backend.Outbox { return nil }
 func (memoryCluster) Scheduler() *background.Scheduler { return nil }
 
 // MarkPauses implements backend.Cluster.
-func (memoryCluster) MarkPauses() cluster.PauseMark { return cluster.PauseMark{} }
+func (memoryCluster) MarkPauses() base.PauseMark { return base.PauseMark{} }
 
 // PausedSince implements backend.Cluster.
-func (memoryCluster) PausedSince(context.Context, cluster.PauseMark) bool { return false }
+func (memoryCluster) PausedSince(context.Context, base.PauseMark) bool { return false }
 
 // Supports implements backend.Topology.
 func (memoryCluster) Supports(int) bool { return true }
@@ -99,10 +99,10 @@ func (memoryCluster) Members() []backend.Member { return []backend.Member{} }
 func (memoryCluster) RemoteRoundTrip() time.Duration { return 0 }
 
 // Shard implements backend.Topology.
-func (memoryCluster) Shard(record.Subject) cluster.ShardID { return 1 }
+func (memoryCluster) Shard(record.Subject) base.ShardID { return 1 }
 
 // FirstShard implements backend.Topology.
-func (memoryCluster) FirstShard(record.Subject) cluster.ShardID { return 1 }
+func (memoryCluster) FirstShard(record.Subject) base.ShardID { return 1 }
 
 // ShardCounts implements backend.Topology.
 func (memoryCluster) ShardCounts() (first, now int) { return 1, 1 }
@@ -111,13 +111,13 @@ func (memoryCluster) ShardCounts() (first, now int) { return 1, 1 }
 func (memoryCluster) SameShard(_, _ record.Subject) bool { return true }
 
 // Leaders implements backend.Topology.
-func (memoryCluster) Leaders() []cluster.LeaderRange { return nil }
+func (memoryCluster) Leaders() []base.LeaderRange { return nil }
 
 // Covers implements backend.View.
 func (memoryCluster) Covers(record.Subject) bool { return true }
 
 // Position implements backend.View.
-func (memoryCluster) Position() cluster.Position { return cluster.Position{} }
+func (memoryCluster) Position() base.Position { return base.Position{} }
 
 // Age implements backend.View.
 func (memoryCluster) Age() time.Duration { return 0 }

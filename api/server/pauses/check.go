@@ -8,7 +8,7 @@ import (
 
 	"vertebra/api/framework/service"
 	"vertebra/api/server/backend"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 )
 
 // Check holds the look-ups on which one request relies. It is also the request's context, which saves an allocation. It
@@ -28,7 +28,7 @@ type Check struct {
 type reliance struct {
 	// If cluster is set, its outside clock must rule out a pause since watched.
 	cluster backend.Cluster
-	watched cluster.PauseMark
+	watched base.PauseMark
 	// verdicts has one for each look-up that was made under suspicion, and index is the lowest of their marks' indexes.
 	verdicts []*verdict
 	index    uint64
@@ -54,7 +54,7 @@ func (c *Check) Value(key any) any {
 	switch {
 	case key == checkKey{}:
 		return c
-	case key == cluster.PremiseKey{} && c.writes:
+	case key == base.PremiseKey{} && c.writes:
 		return (*premise)(c)
 	}
 	return c.Context.Value(key)
@@ -62,7 +62,7 @@ func (c *Check) Value(key any) any {
 
 // Postponing returns the check to which a look-up after a mark may leave the question of a pause, or nil if it must be
 // settled first.
-func Postponing(ctx context.Context, mark cluster.PauseMark) *Check {
+func Postponing(ctx context.Context, mark base.PauseMark) *Check {
 	c, found := ctx.Value(checkKey{}).(*Check)
 	if !found || c.writes && mark.Index == 0 { // a write cannot be taken back, and no leader could judge this one
 		return nil
@@ -79,7 +79,7 @@ func Postponing(ctx context.Context, mark cluster.PauseMark) *Check {
 func (c *Check) IsWrite() bool { return c.writes }
 
 // Watch records a look-up after a mark that is watched.
-func (c *Check) Watch(of backend.Cluster, mark cluster.PauseMark) {
+func (c *Check) Watch(of backend.Cluster, mark base.PauseMark) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.cluster == nil { // the first mark covers later ones
@@ -92,7 +92,7 @@ const repeatTimeout = 5 * time.Second
 
 // Verify records a look-up after a mark that is suspected. It starts agrees, which must repeat the look-up linearizably and
 // report whether the result is the same.
-func (c *Check) Verify(mark cluster.PauseMark, agrees func(context.Context) (bool, error)) {
+func (c *Check) Verify(mark base.PauseMark, agrees func(context.Context) (bool, error)) {
 	v := &verdict{done: make(chan struct{})}
 	go func() {
 		defer close(v.done)
@@ -143,10 +143,10 @@ func allAgree(ctx context.Context, verdicts []*verdict) (bool, error) {
 	return true, nil
 }
 
-// premise is the Check of a write, as a [cluster.Premise].
+// premise is the Check of a write, as a [base.Premise].
 type premise Check
 
-// Index implements [cluster.Premise].
+// Index implements [base.Premise].
 func (p *premise) Index() uint64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -165,7 +165,7 @@ func (v *verdict) mayDisagree() bool {
 	}
 }
 
-// Confirm implements [cluster.Premise].
+// Confirm implements [base.Premise].
 func (p *premise) Confirm(ctx context.Context) error {
 	p.mu.Lock()
 	verdicts := p.verdicts
@@ -175,12 +175,12 @@ func (p *premise) Confirm(ctx context.Context) error {
 		return err
 	}
 	if !agree {
-		return &cluster.RetryError{Err: cluster.ErrUnavailable, After: time.Second}
+		return &base.RetryError{Err: base.ErrUnavailable, After: time.Second}
 	}
 	return nil
 }
 
-// NoteProposal implements [cluster.Premise].
+// NoteProposal implements [base.Premise].
 func (p *premise) NoteProposal() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

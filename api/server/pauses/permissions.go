@@ -7,18 +7,18 @@ import (
 
 	"vertebra/api/framework/people"
 	"vertebra/api/server/backend"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
 // Permissions returns the view for look-ups of a caller's rights. Its data is at most age old in real time.
-// A node remembers a pause for [cluster.PauseMemory], so an age beyond that is measured by its own clocks.
+// A node remembers a pause for [base.PauseMemory], so an age beyond that is measured by its own clocks.
 func Permissions(c backend.Cluster, age time.Duration) people.ViewFunc {
-	recent, current := backend.ViewFunc(c, cluster.Recent(age)), backend.ViewFunc(c, cluster.Freshness{})
+	recent, current := backend.ViewFunc(c, base.Recent(age)), backend.ViewFunc(c, base.Freshness{})
 	if age == 0 {
 		return current
 	}
-	if age > cluster.PauseMemory {
+	if age > base.PauseMemory {
 		return recent
 	}
 	return func(ctx context.Context, subject record.Subject, look func(record.Reader) error) error {
@@ -57,7 +57,7 @@ func Permissions(c backend.Cluster, age time.Duration) people.ViewFunc {
 // Confirmed runs some look-ups of [Permissions] so that together they wait for at most one round trip. It runs them again
 // if they were out of date. Within a read, it leaves that to the request.
 func Confirmed(ctx context.Context, lookUp func(context.Context) error) error {
-	if within := Postponing(ctx, cluster.PauseMark{}); within != nil {
+	if within := Postponing(ctx, base.PauseMark{}); within != nil {
 		return lookUp(ctx)
 	}
 	var check Check

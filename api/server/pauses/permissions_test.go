@@ -10,7 +10,7 @@ import (
 	"vertebra/api/server/apitest"
 	"vertebra/api/server/backend"
 	"vertebra/api/server/pauses"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
@@ -20,7 +20,7 @@ var (
 )
 
 // revokedDuringAPause returns a cluster whose replica still has a grant that has been revoked.
-func revokedDuringAPause(t *testing.T, mark cluster.PauseMark) *apitest.Cluster {
+func revokedDuringAPause(t *testing.T, mark base.PauseMark) *apitest.Cluster {
 	c := new(apitest.Cluster)
 	for _, granted := range []bool{true, false} {
 		err := backend.Update(t.Context(), c, grantKey.Subject, func(tx *txn.Tx) error {
@@ -47,7 +47,7 @@ func isGranted(ctx context.Context, t *testing.T, c backend.Cluster) (granted bo
 }
 
 func TestNoLookUpMissesWhatEndedDuringAPause(t *testing.T) {
-	for _, mark := range []cluster.PauseMark{{Watched: true}, {Suspected: true}, {Suspected: true, Index: 1}} {
+	for _, mark := range []base.PauseMark{{Watched: true}, {Suspected: true}, {Suspected: true, Index: 1}} {
 		c := revokedDuringAPause(t, mark)
 		if isGranted(t.Context(), t, c) {
 			t.Errorf("%+v: a look-up without a check finds the grant", mark)
@@ -75,10 +75,10 @@ func TestNoLookUpMissesWhatEndedDuringAPause(t *testing.T) {
 
 func TestAWriteIsRepeatedOnlyIfItHasProposedNothing(t *testing.T) {
 	for _, proposed := range []bool{false, true} {
-		c, check := revokedDuringAPause(t, cluster.PauseMark{Suspected: true, Index: 1}), new(pauses.Check)
+		c, check := revokedDuringAPause(t, base.PauseMark{Suspected: true, Index: 1}), new(pauses.Check)
 		ctx := check.Open(t.Context(), true)
 		isGranted(ctx, t, c)
-		premise := ctx.Value(cluster.PremiseKey{}).(cluster.Premise)
+		premise := ctx.Value(base.PremiseKey{}).(base.Premise)
 		if index, err := premise.Index(), premise.Confirm(ctx); index != 1 || err == nil {
 			t.Errorf("the premise has the index %d, and err = %v", index, err)
 		}
@@ -94,7 +94,7 @@ func TestAWriteIsRepeatedOnlyIfItHasProposedNothing(t *testing.T) {
 func TestConfirmedLookUpsShareARoundTrip(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const roundTrip = 40 * time.Millisecond
-		c := distantLeader{revokedDuringAPause(t, cluster.PauseMark{Suspected: true}), roundTrip}
+		c := distantLeader{revokedDuringAPause(t, base.PauseMark{Suspected: true}), roundTrip}
 		c.Behind = 0
 		began := time.Now()
 		err := pauses.Confirmed(t.Context(), func(ctx context.Context) error {
@@ -115,8 +115,8 @@ type distantLeader struct {
 	roundTrip time.Duration
 }
 
-func (c distantLeader) View(ctx context.Context, subject record.Subject, f cluster.Freshness) (backend.View, error) {
-	if f.Level == cluster.Linearizable {
+func (c distantLeader) View(ctx context.Context, subject record.Subject, f base.Freshness) (backend.View, error) {
+	if f.Level == base.Linearizable {
 		<-time.After(c.roundTrip)
 	}
 	return c.Cluster.View(ctx, subject, f)

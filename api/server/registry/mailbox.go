@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"vertebra/api/framework/access"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 )
 
 // OpensMailbox reports whether a caller's token opens a mailbox now.
@@ -21,7 +21,7 @@ func (r Registry) OpensMailbox(ctx context.Context, caller access.Caller, mailbo
 		return true, nil
 	}
 	// A rejection is confirmed with a linearizable read, because the grant may be new.
-	for _, freshness := range [...]cluster.Freshness{{Level: cluster.Positioned}, {}} {
+	for _, freshness := range [...]base.Freshness{{Level: base.Positioned}, {}} {
 		client, _, err := r.ReadApplication(ctx, caller.Application, freshness)
 		if err != nil {
 			return false, err

@@ -12,7 +12,7 @@ import (
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
@@ -61,7 +61,7 @@ func deleteHandler(parameter string,
 // getHandler returns a handler that gets the registration named by a query parameter.
 func getHandler[T any](r Registry, parameter string, key func(name string) record.Key) func(context.Context, url.Values, io.Reader) (any, error) {
 	return func(ctx context.Context, query url.Values, _ io.Reader) (any, error) {
-		thing, found, err := read[T](ctx, r.Cluster, key(query.Get(parameter)), cluster.Freshness{})
+		thing, found, err := read[T](ctx, r.Cluster, key(query.Get(parameter)), base.Freshness{})
 		if err == nil && !found {
 			err = service.ErrNoneOfThatName
 		}

@@ -14,7 +14,7 @@ import (
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
@@ -55,7 +55,7 @@ func (r Registry) Override(ctx context.Context, application string) (validate.Ru
 	if application == "" || len(application) > access.MaxAPIKeyBytes {
 		return 0, nil
 	}
-	o, _, err := read[Override](ctx, r.Cluster, overrideKey(application), cluster.Freshness{Level: cluster.Positioned})
+	o, _, err := read[Override](ctx, r.Cluster, overrideKey(application), base.Freshness{Level: base.Positioned})
 	return o.Rules | o.Enforce, err
 }
 

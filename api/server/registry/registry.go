@@ -11,7 +11,7 @@ import (
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/api/server/backend"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
@@ -42,7 +42,7 @@ func (r Registry) Application(ctx context.Context, apiKey string) (access.Client
 }
 
 // ReadApplication reads an application with the given freshness.
-func (r Registry) ReadApplication(ctx context.Context, apiKey string, f cluster.Freshness) (client access.Client, found bool, err error) {
+func (r Registry) ReadApplication(ctx context.Context, apiKey string, f base.Freshness) (client access.Client, found bool, err error) {
 	return read[access.Client](ctx, r.Cluster, ApplicationKey(apiKey), f)
 }
 
@@ -67,7 +67,7 @@ func (r Registry) Issuer(ctx context.Context, name string) (access.Issuer, bool,
 }
 
 // read reads a value of the control group.
-func read[T any](ctx context.Context, c backend.Cluster, key record.Key, f cluster.Freshness) (value T, found bool, err error) {
+func read[T any](ctx context.Context, c backend.Cluster, key record.Key, f base.Freshness) (value T, found bool, err error) {
 	err = backend.WithView(ctx, c, key.Subject, f, func(v backend.View) error {
 		value, _, found, err = backend.Read[T](v, key)
 		return err

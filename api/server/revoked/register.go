@@ -120,10 +120,10 @@ func (r *Register) change(p place, b bucket) {
 	}
 }
 
-// Reset implements cluster.TableCache. It forgets nothing.
+// Reset implements jobapi.TableCache. It forgets nothing.
 func (r *Register) Reset() {}
 
-// Put implements cluster.TableCache. It merges a stored record into the register.
+// Put implements jobapi.TableCache. It merges a stored record into the register.
 func (r *Register) Put(key record.Key, body []byte) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -11,7 +11,7 @@ import (
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/api/server/backend"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
@@ -45,7 +45,7 @@ func reapply(tx *txn.Tx, later record.Record) error {
 
 // Load reads all that the control group has. A node must do so before it serves, because its own replica may be behind.
 func (r *Register) Load(ctx context.Context, c backend.Cluster) error {
-	return backend.WithView(ctx, c, subject, cluster.Freshness{}, func(v backend.View) error {
+	return backend.WithView(ctx, c, subject, base.Freshness{}, func(v backend.View) error {
 		for rec, err := range v.Scan(subject, record.Revocations) {
 			if err != nil {
 				return err

@@ -6,7 +6,7 @@ import (
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/txn"
 	"vertebra/api/server/backend"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
@@ -36,7 +36,7 @@ func (s BrowserSessions) Put(ctx context.Context, id string, content []byte) err
 // Get returns the content of a session, or nil if it has ended. The read is linearizable.
 func (s BrowserSessions) Get(ctx context.Context, id string) (content []byte, err error) {
 	key := browserSessionKey(id)
-	err = backend.WithView(ctx, s.Cluster, key.Subject, cluster.Freshness{}, func(v backend.View) error {
+	err = backend.WithView(ctx, s.Cluster, key.Subject, base.Freshness{}, func(v backend.View) error {
 		stored, _, err := browserSessionTable.Get(v, key)
 		content = stored.Content
 		return err

@@ -17,7 +17,8 @@ import (
 	"vertebra/api/framework/txn"
 	"vertebra/api/server/backend"
 	"vertebra/api/server/tokens/published"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
+	"vertebra/cluster/jobs/jobapi"
 	"vertebra/storage/record"
 )
 
@@ -88,7 +89,7 @@ func (e *Endpoint) redeem(ctx context.Context, a access.Assertion, token string,
 // seemsAcceptable reports whether useAssertion would succeed according to the nearest replica, which may be stale.
 func (e *Endpoint) seemsAcceptable(ctx context.Context, a access.Assertion, now time.Time) bool {
 	key, used := assertionKey(a), false
-	nearest := cluster.Freshness{Level: cluster.Positioned}
+	nearest := base.Freshness{Level: base.Positioned}
 	err := backend.WithView(ctx, e.cluster, key.Subject, nearest, func(v backend.View) (err error) {
 		_, used, err = v.Get(key)
 		return err
@@ -150,9 +151,9 @@ func (e *Endpoint) useAssertion(ctx context.Context, a access.Assertion, now tim
 }
 
 // Timers returns the timer rules that delete expired tokens, sessions and used assertions.
-func Timers() map[record.Table]cluster.TimerFunc {
+func Timers() map[record.Table]jobapi.TimerFunc {
 	forget := func(_ record.Reader, key record.Key, _ time.Time) (record.Mutation, error) {
 		return record.Mutation{Writes: []record.Write{{Key: key}}}, nil
 	}
-	return map[record.Table]cluster.TimerFunc{record.UsedAssertions: forget, record.Tokens: forget, record.Sessions: forget}
+	return map[record.Table]jobapi.TimerFunc{record.UsedAssertions: forget, record.Tokens: forget, record.Sessions: forget}
 }

@@ -11,7 +11,7 @@ import (
 
 	"vertebra/api/framework/access"
 	"vertebra/api/server/apitest"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
@@ -39,7 +39,7 @@ func newSlowCluster() *slowCluster {
 			c.tokens.Add(1)
 		}
 		if table == c.failing {
-			return cluster.ErrOutcomeUnknown
+			return base.ErrOutcomeUnknown
 		}
 		return nil
 	}
@@ -56,7 +56,7 @@ func (c *slowCluster) redeem(ctx context.Context, life time.Duration) (trips int
 
 func TestRedeem(t *testing.T) {
 	rejected := func(err error) bool { return errors.As(err, new(*access.TokenError)) }
-	unknown := func(err error) bool { return errors.Is(err, cluster.ErrOutcomeUnknown) }
+	unknown := func(err error) bool { return errors.Is(err, base.ErrOutcomeUnknown) }
 	for _, test := range []struct {
 		name    string
 		life    time.Duration

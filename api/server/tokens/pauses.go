@@ -8,7 +8,7 @@ import (
 	"vertebra/api/framework/access"
 	"vertebra/api/server/backend"
 	"vertebra/api/server/pauses"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 )
 
 // judge is like judgeByCache, but also accepts no token that has ended during a pause of the machine.
@@ -32,7 +32,7 @@ func (s Store) judge(ctx context.Context, id string, c access.Caller, now time.T
 
 // judgeForNow judges a token by the node's own data, and leaves it to a check to confirm that with the leader.
 func (s Store) judgeForNow(
-	ctx context.Context, check *pauses.Check, mark cluster.PauseMark, id string, c access.Caller, now time.Time,
+	ctx context.Context, check *pauses.Check, mark base.PauseMark, id string, c access.Caller, now time.Time,
 ) (access.Caller, bool, error) {
 	if check.IsWrite() {
 		s.Cache = nil
@@ -59,14 +59,14 @@ func areAlike(a, b access.Caller) bool {
 func (s Store) judgeByLeader(
 	ctx context.Context, id string, c access.Caller,
 ) (within access.Caller, valid bool, err error) {
-	freshness := cluster.Freshness{UnlessLeaderless: userOf(c) == ""}
+	freshness := base.Freshness{UnlessLeaderless: userOf(c) == ""}
 	err = backend.WithView(ctx, s.Cluster, revocationsKey.Subject, freshness, func(v backend.View) error {
 		_, stored, err := v.Get(tokenKey(id))
 		if err != nil {
 			return err
 		}
 		if !stored { // either the token has expired, or the replica is older than the token
-			within, valid = c, v.Age() == cluster.AgeUnknown
+			within, valid = c, v.Age() == base.AgeUnknown
 			return nil
 		}
 		within, valid, err = judgeIn(v, c)

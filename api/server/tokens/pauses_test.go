@@ -11,7 +11,7 @@ import (
 	"vertebra/api/server/apitest"
 	"vertebra/api/server/pauses"
 	"vertebra/api/server/registry"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 )
 
 // pauseRig has the tokens "application" and "user".
@@ -72,7 +72,7 @@ func TestAReadDoesNotWaitForThePauseCheck(t *testing.T) {
 }
 
 func TestAPauseHidesNoLostRight(t *testing.T) {
-	for _, mark := range []cluster.PauseMark{{Watched: true}, {Suspected: true}} {
+	for _, mark := range []base.PauseMark{{Watched: true}, {Suspected: true}} {
 		r := newPauseRig(t)
 		r.scopes(t.Context())
 		r.app.Scopes = r.app.Scopes[:1]
@@ -103,7 +103,7 @@ func TestAnOutageAfterAPauseStopsOnlyUsers(t *testing.T) {
 	r := newPauseRig(t)
 	r.c.Mark.Suspected, r.c.Stale, r.c.Leaderless = true, time.Hour, true
 	r.scopes(t.Context())
-	if _, _, err := r.Token(t.Context(), "user"); !errors.Is(err, cluster.ErrUnavailable) {
+	if _, _, err := r.Token(t.Context(), "user"); !errors.Is(err, base.ErrUnavailable) {
 		t.Errorf("a user's request: %v", err)
 	}
 	if _, found, err := r.Token(ForStaleRead(t.Context()), "user"); !found || err != nil {

@@ -8,7 +8,7 @@ import (
 	"vertebra/api/framework/access"
 	"vertebra/api/server/backend"
 	"vertebra/api/server/registry"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
@@ -40,11 +40,11 @@ func (s Store) withinRegistration(ctx context.Context, id string, c access.Calle
 	}
 	var hasToken bool
 	var current map[registrationName]*cachedRegistration
-	freshness := cluster.Recent(replicaAge)
+	freshness := base.Recent(replicaAge)
 	freshness.UnlessLeaderless = true
 	if stale {
 		tables := []record.Table{record.Applications, record.Issuers, record.Tokens}
-		freshness = cluster.Freshness{Level: cluster.Positioned, Tables: tables}
+		freshness = base.Freshness{Level: base.Positioned, Tables: tables}
 	}
 	subject := registry.ApplicationKey(c.Application).Subject
 	err := backend.WithView(ctx, s.Cluster, subject, freshness, func(v backend.View) (err error) {

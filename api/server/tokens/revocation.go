@@ -15,7 +15,7 @@ import (
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/api/server/backend"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 	"vertebra/storage/record/prefetch"
 )
@@ -148,9 +148,9 @@ func (s Store) revoked(ctx context.Context, c access.Caller, now time.Time) (boo
 	if cache == nil {
 		cache = &Cache{}
 	}
-	slot, freshness := &cache.current, cluster.Recent(replicaAge)
+	slot, freshness := &cache.current, base.Recent(replicaAge)
 	if isStaleRead(ctx) {
-		slot, freshness = &cache.local, cluster.Freshness{Level: cluster.Positioned}
+		slot, freshness = &cache.local, base.Freshness{Level: base.Positioned}
 	}
 	if cached := slot.Load(); cached != nil {
 		age := now.Sub(cached.read)

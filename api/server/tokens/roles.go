@@ -12,7 +12,7 @@ import (
 	"vertebra/api/server/backend"
 	"vertebra/api/server/registry"
 	"vertebra/api/server/tokens/published"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
@@ -104,7 +104,7 @@ func (e *Endpoint) currentRoles(ctx context.Context, key record.Key, apiKey stri
 	attempt access.Refresh) (*access.StatedRoles, error) {
 	var session access.Session
 	var issuer access.Issuer
-	err := backend.WithView(ctx, e.cluster, key.Subject, cluster.Freshness{}, func(v backend.View) (err error) {
+	err := backend.WithView(ctx, e.cluster, key.Subject, base.Freshness{}, func(v backend.View) (err error) {
 		var found bool
 		if session, _, found, err = backend.Read[access.Session](v, key); found && err == nil {
 			issuer, _, _, err = backend.Read[access.Issuer](v, registry.IssuerKey(session.Issuer))

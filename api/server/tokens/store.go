@@ -9,7 +9,7 @@ import (
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/txn"
 	"vertebra/api/server/backend"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
@@ -99,9 +99,9 @@ func (s Store) readToken(ctx context.Context, id string) (caller access.Caller, 
 		caller, _, found, err = backend.Read[access.Caller](v, key)
 		return err
 	}
-	err = backend.WithView(ctx, s.Cluster, key.Subject, cluster.Freshness{Level: cluster.Positioned}, read)
+	err = backend.WithView(ctx, s.Cluster, key.Subject, base.Freshness{Level: base.Positioned}, read)
 	if err == nil && !found {
-		err = backend.WithView(ctx, s.Cluster, key.Subject, cluster.Freshness{}, read)
+		err = backend.WithView(ctx, s.Cluster, key.Subject, base.Freshness{}, read)
 	}
 	return caller, found, err
 }

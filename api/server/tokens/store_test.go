@@ -9,7 +9,7 @@ import (
 	"vertebra/api/framework/access"
 	"vertebra/api/server/apitest"
 	"vertebra/api/server/backend"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
@@ -19,9 +19,9 @@ type unreadableCluster struct{ backend.Cluster }
 
 func (unreadableCluster) Now() time.Time { return time.Unix(1_000_000, 0) }
 
-func (unreadableCluster) MarkPauses() cluster.PauseMark { return cluster.PauseMark{} }
+func (unreadableCluster) MarkPauses() base.PauseMark { return base.PauseMark{} }
 
-func (unreadableCluster) View(context.Context, record.Subject, cluster.Freshness) (backend.View, error) {
+func (unreadableCluster) View(context.Context, record.Subject, base.Freshness) (backend.View, error) {
 	return nil, errUnreadable
 }
 
@@ -63,9 +63,9 @@ func TestTokensOnANodeThatIsCutOff(t *testing.T) {
 		{stale, "application", true, nil},
 		{stale, "user", true, nil},
 		{stale, "revoked", false, nil},
-		{stale, "unknown", false, cluster.ErrUnavailable},
-		{current, "user", false, cluster.ErrUnavailable}, // although a stale read has filled the cache
-		{current, "application", true, nil},              // it cannot be revoked
+		{stale, "unknown", false, base.ErrUnavailable},
+		{current, "user", false, base.ErrUnavailable}, // although a stale read has filled the cache
+		{current, "application", true, nil},           // it cannot be revoked
 	} {
 		if _, found, err := s.Token(step.ctx, step.token); found != step.found || !errors.Is(err, step.err) {
 			t.Errorf("step %d, %s: found = %v, err = %v", i, step.token, found, err)
@@ -86,10 +86,10 @@ func TestFirstUseOfAToken(t *testing.T) {
 	}{
 		{name: "the local replica has it", leaderless: true, found: true},
 		{name: "only the leader has it", behind: 1, found: true},
-		{name: "a miss is not trusted", behind: 1, leaderless: true, err: cluster.ErrUnavailable},
+		{name: "a miss is not trusted", behind: 1, leaderless: true, err: base.ErrUnavailable},
 		{name: "revoked", revoked: true},
 		{name: "revoked while cut off", revoked: true, behind: 1, stale: 2 * time.Second, leaderless: true,
-			err: cluster.ErrUnavailable},
+			err: base.ErrUnavailable},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			c := &apitest.Cluster{Time: time.Unix(1_000_000, 0)}

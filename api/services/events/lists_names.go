@@ -154,7 +154,7 @@ func (o ownedLists) putAfterDeletion(tx *txn.Tx, application string) {
 }
 
 // DeletedLists mirrors the records of the applications that have deleted a list. It implements mirror.Mirror and
-// cluster.TableCache, and is safe for concurrent use. In a nil or zero value, no list is deleted.
+// jobapi.TableCache, and is safe for concurrent use. In a nil or zero value, no list is deleted.
 type DeletedLists struct {
 	mu      sync.RWMutex
 	byOwner map[string]ownedLists

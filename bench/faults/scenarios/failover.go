@@ -13,8 +13,8 @@ import (
 
 	"vertebra/bench/faults"
 	"vertebra/bench/outcome"
-	"vertebra/cluster"
-	"vertebra/lab/labdisk"
+	"vertebra/cluster/base"
+	"vertebra/lab/diskfault"
 )
 
 const (
@@ -114,12 +114,12 @@ func (f *failover) populate(ctx context.Context) error {
 
 // shardOf returns the shard that a write's position refers to.
 func shardOf(position string, shards int) (uint32, error) {
-	p, err := cluster.ParsePosition(position)
+	p, err := base.ParsePosition(position)
 	if err != nil {
 		return 0, err
 	}
 	for shard := 1; shard <= shards; shard++ {
-		if p.Of(cluster.ShardID(shard)).Index > 0 {
+		if p.Of(base.ShardID(shard)).Index > 0 {
 			return uint32(shard), nil
 		}
 	}
@@ -139,7 +139,7 @@ func (f *failover) lose(ctx context.Context) (o Outage, err error) {
 	case "stop":
 		err = victim.Pause()
 	case "hang":
-		err = errors.Join(victim.SetDisk(labdisk.Faults{Hangs: true}), faults.Sleep(ctx, diskFaultDelay))
+		err = errors.Join(victim.SetDisk(diskfault.Faults{Hangs: true}), faults.Sleep(ctx, diskFaultDelay))
 	default:
 		victim.Kill()
 	}
@@ -147,7 +147,7 @@ func (f *failover) lose(ctx context.Context) (o Outage, err error) {
 		return o, err
 	}
 	err = f.measure(ctx, victim, began, &o)
-	return o, errors.Join(err, victim.SetDisk(labdisk.Faults{}), victim.Resume(), f.load.Lab.StartAll(ctx))
+	return o, errors.Join(err, victim.SetDisk(diskfault.Faults{}), victim.Resume(), f.load.Lab.StartAll(ctx))
 }
 
 // measure waits until every shard has acknowledged a write.

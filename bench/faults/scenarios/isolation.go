@@ -59,7 +59,7 @@ func Isolation(ctx context.Context, c faults.Config, run IsolationRun) (turns Is
 				}
 				turns = append(turns, b.result)
 				c.Logf("turn %d, %s, %s: p99 of reads %s ms beside %.1f %s/s", turn+1, work.kind, b.result.build(),
-					formatFigure(b.result.Beside.tail(), 1), b.result.Rate, work.unit)
+					formatFigure(b.result.Beside.Tail(), 1), b.result.Rate, work.unit)
 			}
 		}
 	}

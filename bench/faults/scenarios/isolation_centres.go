@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"vertebra/bench/faults"
+	"vertebra/bench/outcome"
 )
 
 const (
@@ -44,21 +45,13 @@ func faultWorks() (all []isolationWork) {
 	return all
 }
 
-// CentreReadings describes the reads, exact searches and writes in one data centre.
-type CentreReadings struct {
-	Centre   string         `json:"centre"`
-	Reads    RequestSummary `json:"reads"`
-	Searches RequestSummary `json:"searches"`
-	Writes   RequestSummary `json:"writes"`
-}
-
 // writesBeside sends writes to every data centre, if there are several, for as long as work runs. They come from an
 // application of their own, so that they do not share the queue of a flood.
-func (b *isolationBench) writesBeside(ctx context.Context, work func() error) (writes []RequestSummary, err error) {
+func (b *isolationBench) writesBeside(ctx context.Context, work func() error) (writes []outcome.RequestSummary, err error) {
 	if !b.run.Across {
 		return nil, work()
 	}
-	writes, rate := make([]RequestSummary, len(dataCentres)), float64(centreWriteRate)
+	writes, rate := make([]outcome.RequestSummary, len(dataCentres)), float64(centreWriteRate)
 	if b.fault != nil {
 		writes, rate = writes[:1], detourWriteRate
 	}
@@ -96,12 +89,12 @@ func (b *isolationBench) separate(ctx context.Context) error {
 }
 
 // centreFigures returns the tails in each data centre. when completes their names.
-func (r Readings) centreFigures(when string) (all []isolationFigure) {
+func centreFigures(r outcome.Readings, when string) (all []isolationFigure) {
 	for _, c := range r.Centres {
 		all = append(all,
-			isolationFigure{fmt.Sprintf("%s reads %s, p99 ms", c.Centre, when), c.Reads.tail(), false},
-			isolationFigure{fmt.Sprintf("%s searches %s, p99 ms", c.Centre, when), c.Searches.tail(), false},
-			isolationFigure{fmt.Sprintf("%s writes %s, p99 ms", c.Centre, when), c.Writes.tail(), false},
+			isolationFigure{fmt.Sprintf("%s reads %s, p99 ms", c.Centre, when), c.Reads.Tail(), false},
+			isolationFigure{fmt.Sprintf("%s searches %s, p99 ms", c.Centre, when), c.Searches.Tail(), false},
+			isolationFigure{fmt.Sprintf("%s writes %s, p99 ms", c.Centre, when), c.Writes.Tail(), false},
 			isolationFigure{fmt.Sprintf("%s writes %s, not served", c.Centre, when), float64(c.Writes.Unserved()), true})
 	}
 	return all

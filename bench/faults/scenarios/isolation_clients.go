@@ -29,23 +29,9 @@ const (
 	rejectedPause = 250 * time.Millisecond
 )
 
-// RequestSummary describes the requests of one loop. The percentiles are of those that succeeded.
-type RequestSummary struct {
-	Succeeded int `json:"succeeded"`
-	// Rejected requests got 429 with Retry-After. Failed ones got another error, or could not be sent.
-	Rejected int           `json:"rejected"`
-	Failed   int           `json:"failed"`
-	P50      time.Duration `json:"p50"`
-	P99      time.Duration `json:"p99"`
-	Max      time.Duration `json:"max"`
-}
-
-// Unserved returns the number of requests that failed or were rejected.
-func (s RequestSummary) Unserved() int { return s.Failed + s.Rejected }
-
 // offer calls send at a rate until ctx ends, however long earlier calls take, and waits for them. send receives the
 // number of the request, and returns its HTTP status. Latency counts from when the request was due.
-func offer(ctx context.Context, rate float64, seed uint64, send func(i int) int) RequestSummary {
+func offer(ctx context.Context, rate float64, seed uint64, send func(i int) int) measured.RequestSummary {
 	requests := newRequestTally()
 	offerInto(ctx, rate, seed, send, requests)
 	return requests.summary()
@@ -69,7 +55,7 @@ func offerInto(ctx context.Context, rate float64, seed uint64, send func(i int) 
 // requestTally builds a RequestSummary. It is safe for concurrent use.
 type requestTally struct {
 	mu        sync.Mutex
-	counts    RequestSummary
+	counts    measured.RequestSummary
 	latencies measured.Histogram
 }
 
@@ -90,7 +76,7 @@ func (t *requestTally) add(status int, began time.Time) {
 	}
 }
 
-func (t *requestTally) summary() RequestSummary {
+func (t *requestTally) summary() measured.RequestSummary {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	s := t.counts
@@ -218,7 +204,7 @@ func (c *isolationClients) write(ctx context.Context, i int, application string)
 }
 
 // closedLoop has a number of clients write, each as soon as its last write has ended.
-func (c *isolationClients) closedLoop(ctx context.Context, writers int, span time.Duration) RequestSummary {
+func (c *isolationClients) closedLoop(ctx context.Context, writers int, span time.Duration) measured.RequestSummary {
 	var clients sync.WaitGroup
 	requests := newRequestTally()
 	end := time.Now().Add(span)

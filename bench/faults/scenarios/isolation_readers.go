@@ -16,22 +16,8 @@ import (
 
 	"vertebra/api/client"
 	"vertebra/bench/faults"
+	"vertebra/bench/outcome"
 )
-
-// Readings describes all the reads of one phase. Centres is set for a run across data centres.
-type Readings struct {
-	RequestSummary
-	Centres []CentreReadings `json:"centres,omitempty"`
-}
-
-// failedReads returns the number of reads and searches that failed or were rejected.
-func (r Readings) failedReads() int {
-	count := r.Unserved()
-	for _, c := range r.Centres {
-		count += c.Searches.Unserved()
-	}
-	return count
-}
 
 // readPlan tells the readers' process what to send.
 type readPlan struct {
@@ -49,9 +35,9 @@ type readPlan struct {
 }
 
 // send sends the plan's requests until running ends.
-func (p readPlan) send(ctx, running context.Context) Readings {
+func (p readPlan) send(ctx, running context.Context) outcome.Readings {
 	all := newRequestTally()
-	centres := make([]CentreReadings, len(p.Addresses))
+	centres := make([]outcome.CentreReadings, len(p.Addresses))
 	rate := p.Rate / float64(len(centres))
 	var loops sync.WaitGroup
 	for k, name := range slices.Sorted(maps.Keys(p.Addresses)) {
@@ -78,7 +64,7 @@ func (p readPlan) send(ctx, running context.Context) Readings {
 	if !p.Across {
 		centres = nil
 	}
-	return Readings{all.summary(), centres}
+	return outcome.Readings{all.summary(), centres}
 }
 
 // IsolationReads is the body of the readers' process, which keeps them out of the run queue of the clients that
@@ -101,7 +87,7 @@ func IsolationReads(ctx context.Context, in io.Reader, out io.Writer) error {
 	if _, err := fmt.Fprintln(out); err != nil {
 		return err
 	}
-	var reads Readings
+	var reads outcome.Readings
 	during(ctx, func() { _, _ = io.Copy(io.Discard, in) }, func(running context.Context) {
 		reads = plan.send(ctx, running)
 	})
@@ -109,7 +95,7 @@ func IsolationReads(ctx context.Context, in io.Reader, out io.Writer) error {
 }
 
 // readsBeside has another process send reads for as long as work runs.
-func (b *isolationBench) readsBeside(ctx context.Context, work func() error) (reads Readings, err error) {
+func (b *isolationBench) readsBeside(ctx context.Context, work func() error) (reads outcome.Readings, err error) {
 	plan := readPlan{
 		Addresses: map[string][]string{}, Targets: b.clients.unwritten, Rate: b.run.ReadRate, Seed: b.lab.Config.Seed,
 		Across: b.run.Across, SignedIn: b.clients.signedIn, CA: b.lab.ClientsCA(),

@@ -23,25 +23,25 @@ type IsolationTurn struct {
 	// LoadRetries counts the batches that any load had to send again, and its broken streams.
 	LoadRetries int `json:"loadRetries"`
 	// Alone and Beside are the reads without and with the work, which completed Rate units per second.
-	Alone  Readings `json:"alone"`
-	Beside Readings `json:"beside"`
-	Rate   float64  `json:"rate"`
-	Unit   string   `json:"unit"`
+	Alone  outcome.Readings `json:"alone"`
+	Beside outcome.Readings `json:"beside"`
+	Rate   float64          `json:"rate"`
+	Unit   string           `json:"unit"`
 
 	// The remaining fields are set for an overload. Capacity is the highest rate of writes, Offered the rate of the
 	// overload, and the throughputs are those of a closed loop before and after it. WriteCPU is the nodes' CPU time per
 	// write near capacity.
-	Capacity        float64        `json:"capacity,omitzero"`
-	Offered         float64        `json:"offered,omitzero"`
-	Throughput      float64        `json:"throughput,omitzero"`
-	ThroughputAfter float64        `json:"throughputAfter,omitzero"`
-	WriteCPU        time.Duration  `json:"writeCPU,omitzero"`
-	Writes          RequestSummary `json:"writes,omitzero"`
-	LeaderChanges   int            `json:"leaderChanges"`
+	Capacity        float64                `json:"capacity,omitzero"`
+	Offered         float64                `json:"offered,omitzero"`
+	Throughput      float64                `json:"throughput,omitzero"`
+	ThroughputAfter float64                `json:"throughputAfter,omitzero"`
+	WriteCPU        time.Duration          `json:"writeCPU,omitzero"`
+	Writes          outcome.RequestSummary `json:"writes,omitzero"`
+	LeaderChanges   int                    `json:"leaderChanges"`
 	// Others are the writes of a second application during an overload or a flood.
-	Others RequestSummary `json:"others,omitzero"`
+	Others outcome.RequestSummary `json:"others,omitzero"`
 	// BesideFew are the reads beside the few writers with whom a flood is compared. Throughput is then their rate.
-	BesideFew Readings `json:"besideFew,omitzero"`
+	BesideFew outcome.Readings `json:"besideFew,omitzero"`
 }
 
 func (t IsolationTurn) build() string {
@@ -53,7 +53,7 @@ func (t IsolationTurn) build() string {
 
 // failedReads omits the reads and searches in a data centre while it has a fault.
 func (t IsolationTurn) failedReads() int {
-	count := t.Alone.failedReads() + t.Beside.failedReads() + t.BesideFew.failedReads()
+	count := t.Alone.FailedReads() + t.Beside.FailedReads() + t.BesideFew.FailedReads()
 	for _, c := range t.Beside.Centres {
 		if c.Centre == faultyCentre && slices.Contains(centreFaults(), t.Kind) {
 			count -= c.Reads.Unserved() + c.Searches.Unserved()
@@ -61,16 +61,6 @@ func (t IsolationTurn) failedReads() int {
 	}
 	return count
 }
-
-// estimate returns the value of a percentile in milliseconds, or NaN if it rests on too few requests.
-func (s RequestSummary) estimate(value time.Duration, percentile float64) float64 {
-	if !outcome.Supports(int64(s.Succeeded), percentile) {
-		return math.NaN()
-	}
-	return faults.Milliseconds(value)
-}
-
-func (s RequestSummary) tail() float64 { return s.estimate(s.P99, 99) }
 
 // formatFigure formats a value, or returns a dash if it is not finite.
 func formatFigure(value float64, decimals int) string {
@@ -92,14 +82,14 @@ func (t IsolationTurn) figures() []isolationFigure {
 		return t.detourFigures()
 	}
 	all := []isolationFigure{
-		{"reads alone, p99 ms", t.Alone.tail(), false},
-		{"reads beside, p50 ms", t.Beside.estimate(t.Beside.P50, 50), false},
-		{"reads beside, p99 ms", t.Beside.tail(), false},
-		{"p99 beside / alone", t.Beside.tail() / t.Alone.tail(), false},
+		{"reads alone, p99 ms", t.Alone.Tail(), false},
+		{"reads beside, p50 ms", t.Beside.Estimate(t.Beside.P50, 50), false},
+		{"reads beside, p99 ms", t.Beside.Tail(), false},
+		{"p99 beside / alone", t.Beside.Tail() / t.Alone.Tail(), false},
 		{"failed reads", float64(t.failedReads()), true},
 		{t.Unit + "/s beside reads", t.Rate, false},
 	}
-	all = slices.Concat(all, t.Beside.centreFigures("beside"), t.BesideFew.centreFigures("beside 32 writers"))
+	all = slices.Concat(all, centreFigures(t.Beside, "beside"), centreFigures(t.BesideFew, "beside 32 writers"))
 	switch t.Kind {
 	case kindLoad:
 		return append(all, []isolationFigure{
@@ -117,8 +107,8 @@ func (t IsolationTurn) figures() []isolationFigure {
 		}...)
 	case kindFlood:
 		all = append(all, []isolationFigure{
-			{"reads beside 32 writers, p99 ms", t.BesideFew.tail(), false},
-			{"p99 beside 1,024 writers / 32", t.Beside.tail() / t.BesideFew.tail(), false},
+			{"reads beside 32 writers, p99 ms", t.BesideFew.Tail(), false},
+			{"p99 beside 1,024 writers / 32", t.Beside.Tail() / t.BesideFew.Tail(), false},
 			{"writes/s of 32 writers", t.Throughput, false},
 		}...)
 	case kindStreams:
@@ -128,7 +118,7 @@ func (t IsolationTurn) figures() []isolationFigure {
 	}
 	if t.Kind != kindStreams {
 		all = append(all, []isolationFigure{
-			{"accepted writes, p99 ms", t.Writes.tail(), false},
+			{"accepted writes, p99 ms", t.Writes.Tail(), false},
 			{"rejected writes", float64(t.Writes.Rejected), true},
 			{"failed writes", float64(t.Writes.Failed), true},
 		}...)

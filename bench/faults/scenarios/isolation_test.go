@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"vertebra/bench/outcome"
 )
 
 func TestOfferKeepsItsRateWhileResponsesAreSlow(t *testing.T) {
@@ -47,8 +49,8 @@ func TestFindCapacityClimbsFromALowEstimate(t *testing.T) {
 func TestIsolationReport(t *testing.T) {
 	turn := func(old bool, p99 time.Duration, rejected int) IsolationTurn {
 		return IsolationTurn{Kind: kindLoad, Old: old,
-			Alone:  Readings{RequestSummary: RequestSummary{Succeeded: 500, P99: 2 * time.Millisecond}},
-			Beside: Readings{RequestSummary: RequestSummary{Succeeded: 500, P99: p99 * time.Millisecond, Rejected: rejected}}}
+			Alone:  outcome.Readings{RequestSummary: outcome.RequestSummary{Succeeded: 500, P99: 2 * time.Millisecond}},
+			Beside: outcome.Readings{RequestSummary: outcome.RequestSummary{Succeeded: 500, P99: p99 * time.Millisecond, Rejected: rejected}}}
 	}
 	turns := IsolationTurns{turn(true, 200, 7), turn(false, 90, 0), turn(false, 5, 0), turn(false, 4, 1)}
 	var text strings.Builder
@@ -64,10 +66,10 @@ func TestIsolationReport(t *testing.T) {
 }
 
 func TestIsolationReportsEachDataCentre(t *testing.T) {
-	turns := IsolationTurns{{Kind: kindFlood, Beside: Readings{Centres: []CentreReadings{{
+	turns := IsolationTurns{{Kind: kindFlood, Beside: outcome.Readings{Centres: []outcome.CentreReadings{{
 		Centre:   "dc2",
-		Reads:    RequestSummary{Succeeded: 500, P99: 2 * time.Millisecond},
-		Searches: RequestSummary{Succeeded: 500, Failed: 1, P99: 3 * time.Millisecond},
+		Reads:    outcome.RequestSummary{Succeeded: 500, P99: 2 * time.Millisecond},
+		Searches: outcome.RequestSummary{Succeeded: 500, Failed: 1, P99: 3 * time.Millisecond},
 	}}}}}
 	var text strings.Builder
 	if err := turns.WriteText(&text); err != nil {
@@ -90,11 +92,11 @@ func TestIsolationReportsEachDataCentre(t *testing.T) {
 }
 
 func TestAnyFailureAtTheHealthyNodeIsAFinding(t *testing.T) {
-	failed := RequestSummary{Failed: 1}
-	for i, during := range []CentreReadings{{}, {Searches: failed}, {Writes: failed}} {
+	failed := outcome.RequestSummary{Failed: 1}
+	for i, during := range []outcome.CentreReadings{{}, {Searches: failed}, {Writes: failed}} {
 		during.Centre = faultyCentre
 		turn := IsolationTurn{Kind: "leader-paused"}
-		turn.Alone.Centres, turn.Beside.Centres = []CentreReadings{{}}, []CentreReadings{during}
+		turn.Alone.Centres, turn.Beside.Centres = []outcome.CentreReadings{{}}, []outcome.CentreReadings{during}
 		if finding := (IsolationTurns{turn}).Wrong(); (finding == "") != (i == 0) {
 			t.Errorf("%+v: the finding is %q", during, finding)
 		}

@@ -6,11 +6,12 @@ import (
 	"time"
 
 	"vertebra/bench/faults"
+	"vertebra/bench/outcome"
 )
 
 func TestReportsOmitUnsupportedPercentiles(t *testing.T) {
 	turn := func(reads int) IsolationTurn {
-		return IsolationTurn{Kind: kindLoad, Beside: Readings{RequestSummary: RequestSummary{Succeeded: reads, P99: time.Millisecond}}}
+		return IsolationTurn{Kind: kindLoad, Beside: outcome.Readings{RequestSummary: outcome.RequestSummary{Succeeded: reads, P99: time.Millisecond}}}
 	}
 	few, enough := faults.Latency{Count: 499, P99: 1}, faults.Latency{Count: 500, P99: 2}
 	for want, report := range map[string]faults.Report{

@@ -8,29 +8,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"strings"
 
 	"golang.org/x/sync/errgroup"
 
+	"vertebra/cluster/backup/objstore"
 	"vertebra/storage/record"
 	"vertebra/storage/sealed"
-)
-
-// These errors are wrapped with the name of the object.
-var (
-	// ErrMissing means that the object does not exist.
-	ErrMissing = errors.New("it is missing")
-	// ErrDamaged means that the object differs from what was written.
-	ErrDamaged = errors.New("it is damaged")
-	// ErrKey means that the keys cannot decrypt the object.
-	ErrKey = errors.New("the keys do not fit")
-	// ErrNewer means that the object has a format that this release cannot read.
-	ErrNewer = errors.New("a newer build is needed")
-	// ErrExists means that the name is taken by a different object.
-	ErrExists = errors.New("it already exists")
-	// ErrRejected matches errors that a retry cannot fix, such as a missing permission or a full disk.
-	ErrRejected = errors.New("the archive rejected the request")
 )
 
 // Archive is an open directory or bucket. It is safe for concurrent use.
@@ -67,27 +51,10 @@ func (a *Archive) VersioningWarning() string {
 	return "the bucket is versioned, so deleted backups remain until a lifecycle rule expires noncurrent versions"
 }
 
-// Normalize returns the canonical form of a location, which is a directory or s3://BUCKET/PREFIX. It makes a path
-// absolute.
-func Normalize(location string) (string, error) {
-	location = strings.TrimSpace(location)
-	scheme, rest, isURL := strings.Cut(location, "://")
-	switch {
-	case location == "":
-		return "", errors.New("no folder or bucket is named")
-	case !isURL:
-		return filepath.Abs(location)
-	case strings.EqualFold(scheme, "s3"):
-		at, err := parseBucket(rest)
-		return at.String(), err
-	}
-	return "", fmt.Errorf("%s:// is not known: an archive is a folder or s3://BUCKET/PREFIX", scheme)
-}
-
 // Open returns the archive at a location without accessing it. If keys are given, objects are encrypted, and an
 // unencrypted one is rejected as a possible forgery.
 func Open(location string, keys *sealed.Keyring) (*Archive, error) {
-	location, err := Normalize(location)
+	location, err := objstore.Normalize(location)
 	if err != nil {
 		return nil, err
 	}
@@ -136,10 +103,10 @@ func (a *Archive) putFormat(ctx context.Context, name string, format byte, conte
 	sum := sha256.Sum256(object)
 	object = append(object, sum[:]...)
 	err := a.store.create(ctx, name, object)
-	if errors.Is(err, ErrExists) {
+	if errors.Is(err, objstore.ErrExists) {
 		if stored, failed := a.get(ctx, name); failed == nil && bytes.Equal(stored, content) {
 			err = nil
-		} else if failed != nil && !IsUnreadable(failed) {
+		} else if failed != nil && !objstore.IsUnreadable(failed) {
 			err = failed
 		}
 	}
@@ -155,7 +122,7 @@ func (a *Archive) get(ctx context.Context, name string) (content []byte, err err
 		if content, err = a.store.get(ctx, name); err == nil {
 			content, err = decodeObject(name, content, a.keys)
 		}
-		if !IsDamage(err) {
+		if !objstore.IsDamage(err) {
 			break
 		}
 	}
@@ -171,30 +138,30 @@ func (a *Archive) get(ctx context.Context, name string) (content []byte, err err
 func decodeObject(name string, object []byte, keys *sealed.Keyring) ([]byte, error) {
 	end := len(object) - sha256.Size
 	if end <= len(objectMagic) || !bytes.HasPrefix(object, []byte(objectMagic)) || sha256.Sum256(object[:end]) != [sha256.Size]byte(object[end:]) {
-		return nil, ErrDamaged
+		return nil, objstore.ErrDamaged
 	}
 	r := record.Decoder{Rest: object[len(objectMagic):end]}
 	if format := r.Byte(); format != objectFormat && format != journalFormat {
-		return nil, fmt.Errorf("%w: it has format %d", ErrNewer, format)
+		return nil, fmt.Errorf("%w: it has format %d", objstore.ErrNewer, format)
 	}
 	switch id := string(r.Bytes()); {
 	case r.Bad:
-		return nil, ErrDamaged
+		return nil, objstore.ErrDamaged
 	case id == "" && keys != nil:
-		return nil, fmt.Errorf("%w: it is not encrypted, and keys are given", ErrKey)
+		return nil, fmt.Errorf("%w: it is not encrypted, and keys are given", objstore.ErrKey)
 	case id != "" && keys == nil:
-		return nil, fmt.Errorf("%w: it is encrypted with version %d, and no keys are given", ErrKey, sealed.VersionOf(id))
+		return nil, fmt.Errorf("%w: it is encrypted with version %d, and no keys are given", objstore.ErrKey, sealed.VersionOf(id))
 	case id != "":
 		open, err := keys.OpenFile(id)
 		if err != nil {
-			return nil, fmt.Errorf("%w: it is encrypted with version %d, which is missing or different", ErrKey, sealed.VersionOf(id))
+			return nil, fmt.Errorf("%w: it is encrypted with version %d, which is missing or different", objstore.ErrKey, sealed.VersionOf(id))
 		}
 		if r.Rest, err = open(r.Rest); err != nil {
-			return nil, ErrDamaged
+			return nil, objstore.ErrDamaged
 		}
 	}
 	if own := r.Bytes(); r.Bad || string(own) != name {
-		return nil, fmt.Errorf("%w: it was written under another name", ErrDamaged)
+		return nil, fmt.Errorf("%w: it was written under another name", objstore.ErrDamaged)
 	}
 	return r.Rest, nil
 }
@@ -210,18 +177,9 @@ func (a *Archive) putJSON(ctx context.Context, name string, value any) error {
 func (a *Archive) getJSON(ctx context.Context, name string, into any) error {
 	content, err := a.get(ctx, name)
 	if err == nil && json.Unmarshal(content, into) != nil {
-		return fmt.Errorf("%s: %w", name, ErrDamaged)
+		return fmt.Errorf("%s: %w", name, objstore.ErrDamaged)
 	}
 	return err
-}
-
-// IsDamage reports whether err means that an object is missing or corrupt, rather than that the archive could not be
-// read.
-func IsDamage(err error) bool { return errors.Is(err, ErrMissing) || errors.Is(err, ErrDamaged) }
-
-// IsUnreadable reports whether err means that this process cannot read an object, however often it tries.
-func IsUnreadable(err error) bool {
-	return IsDamage(err) || errors.Is(err, ErrKey) || errors.Is(err, ErrNewer)
 }
 
 // forEach calls do for 0 to n-1, at most limit at a time, and stops at the first error.

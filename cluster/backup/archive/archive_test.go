@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"vertebra/cluster/backup/objstore"
 	"vertebra/consensus"
 	"vertebra/storage"
 	"vertebra/storage/record"
@@ -62,12 +63,12 @@ func TestNormalize(t *testing.T) {
 		"s3://bucket?endpoint=127.0.0.1:9":     "!https://HOST:PORT",
 		"s3://bucket?endpoint=http://a:hush@b": "!https://HOST:PORT",
 	} {
-		got, err := Normalize(location)
+		got, err := objstore.Normalize(location)
 		if text, refused := strings.CutPrefix(want, "!"); refused {
 			if err == nil || !strings.Contains(err.Error(), text) || strings.Contains(err.Error(), "hush") {
 				t.Errorf("%q: %v, want %q", location, err, text)
 			}
-		} else if again, _ := Normalize(got); err != nil || got != want || again != want {
+		} else if again, _ := objstore.Normalize(got); err != nil || got != want || again != want {
 			t.Errorf("%q: %q, %v, want %q", location, got, err, want)
 		}
 	}
@@ -81,20 +82,20 @@ func TestAnObjectIsWhatWasWritten(t *testing.T) {
 		if got, err := decodeObject("a/b", object, ring); err != nil || string(got) != "content" || bytes.Contains(object, got) != (ring == nil) {
 			t.Errorf("%s: %q, %v", name, got, err)
 		}
-		if _, err := decodeObject("a/c", object, ring); !errors.Is(err, ErrDamaged) {
+		if _, err := decodeObject("a/c", object, ring); !errors.Is(err, objstore.ErrDamaged) {
 			t.Errorf("%s, under another name: %v", name, err)
 		}
 		for i := range object {
 			changed := bytes.Clone(object)
 			changed[i] ^= 1
 			for _, wrong := range [][]byte{changed, object[:i]} {
-				if _, err := decodeObject("a/b", wrong, ring); !errors.Is(err, ErrDamaged) {
+				if _, err := decodeObject("a/b", wrong, ring); !errors.Is(err, objstore.ErrDamaged) {
 					t.Fatalf("%s, byte %d: %v", name, i, err)
 				}
 			}
 		}
 		for _, other := range []*sealed.Keyring{nil, keys(1, "b"), keys(2, "a")} {
-			if _, err := decodeObject("a/b", object, other); other != ring && !errors.Is(err, ErrKey) {
+			if _, err := decodeObject("a/b", object, other); other != ring && !errors.Is(err, objstore.ErrKey) {
 				t.Errorf("%s, with %v: %v", name, other, err)
 			}
 		}
@@ -162,13 +163,13 @@ func TestReplay(t *testing.T) {
 		"the base alone":              {own: []span{{11, 12}}, to: 10},
 		"to the middle of a segment":  {own: []span{{11, 12}, {13, 20}, {21, 30}}, to: 15},
 		"two leaders shipped":         {own: []span{{11, 14}, {11, 12}, {13, 18}, {15, 16}, {17, 20}}, to: 20},
-		"a gap":                       {own: []span{{11, 12}, {14, 20}}, to: 20, want: ErrMissing},
+		"a gap":                       {own: []span{{11, 12}, {14, 20}}, to: 20, want: objstore.ErrMissing},
 		"a gap behind the cut":        {own: []span{{11, 12}, {14, 20}}, to: 12},
-		"the end is missing":          {own: []span{{11, 19}}, to: 20, want: ErrMissing},
-		"another history in between":  {own: []span{{11, 12}, {16, 20}}, foreign: []span{{13, 15}}, to: 20, want: ErrDamaged},
-		"another history overlaps":    {own: []span{{11, 14}, {17, 20}}, foreign: []span{{13, 16}}, to: 20, want: ErrDamaged},
-		"all of another history":      {foreign: []span{{11, 20}}, to: 20, want: ErrDamaged},
-		"the cut is before the state": {to: 9, want: ErrDamaged},
+		"the end is missing":          {own: []span{{11, 19}}, to: 20, want: objstore.ErrMissing},
+		"another history in between":  {own: []span{{11, 12}, {16, 20}}, foreign: []span{{13, 15}}, to: 20, want: objstore.ErrDamaged},
+		"another history overlaps":    {own: []span{{11, 14}, {17, 20}}, foreign: []span{{13, 16}}, to: 20, want: objstore.ErrDamaged},
+		"all of another history":      {foreign: []span{{11, 20}}, to: 20, want: objstore.ErrDamaged},
+		"the cut is before the state": {to: 9, want: objstore.ErrDamaged},
 	} {
 		chain := newChain(t, must(Open(t.TempDir(), nil)).Cluster("c1"), "job", c.own...)
 		for _, s := range c.foreign {
@@ -236,7 +237,7 @@ func TestFind(t *testing.T) {
 		}
 	}
 	check(t, os.Truncate(filepath.Join(dir, a.Cluster("c1").BackupName(second.ID)), 40))
-	if m, err := a.Find(t.Context(), Choice{Cluster: "c1"}); !errors.Is(err, ErrDamaged) {
+	if m, err := a.Find(t.Context(), Choice{Cluster: "c1"}); !errors.Is(err, objstore.ErrDamaged) {
 		t.Errorf("the newest backup is damaged, and %v is taken: %v", m.Cut.Time, err)
 	}
 	if _, err := a.Find(t.Context(), Choice{At: minute(1)}); err != nil {
@@ -306,7 +307,7 @@ func lifeOfAnArchive(t *testing.T, a *Archive) {
 		}
 	}
 
-	if err := c.PutBackup(ctx, Backup{ID: third.ID}); !errors.Is(err, ErrExists) {
+	if err := c.PutBackup(ctx, Backup{ID: third.ID}); !errors.Is(err, objstore.ErrExists) {
 		t.Errorf("overwriting a backup: %v", err)
 	}
 	check(t, c.PutBackup(ctx, third)) // as after a lost response
@@ -323,7 +324,7 @@ func lifeOfAnArchive(t *testing.T, a *Archive) {
 	if pruned, err := c.Prune(ctx, retention); err != nil || pruned.Bytes == 0 || len(pruned.Backups) != 2 {
 		t.Errorf("%+v: %v", pruned, err)
 	}
-	if _, err := old.Contents(ctx); !errors.Is(err, ErrMissing) {
+	if _, err := old.Contents(ctx); !errors.Is(err, objstore.ErrMissing) {
 		t.Errorf("a chain that no backup names: %v", err)
 	}
 	if left, _, _ := c.cutNames(ctx, first.ID); len(left) > 0 || len(findings(third)) > 0 {

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"vertebra/cluster/backup/objstore"
 	"vertebra/consensus"
 	"vertebra/storage/record"
 )
@@ -165,12 +166,12 @@ func (c Cluster) Backups(ctx context.Context) (backups []Backup, unreadable []Un
 func (c Cluster) readBackups(ctx context.Context, ids []string) (backups []Backup, unreadable []Unreadable, err error) {
 	all, errs, listed := make([]Backup, len(ids)), make([]error, len(ids)), ids
 	err = forEach(ctx, len(ids), readAhead, func(ctx context.Context, i int) error {
-		if all[i], errs[i] = c.Backup(ctx, ids[i]); IsUnreadable(errs[i]) {
+		if all[i], errs[i] = c.Backup(ctx, ids[i]); objstore.IsUnreadable(errs[i]) {
 			return nil
 		}
 		return errs[i]
 	})
-	if err == nil && errors.Is(errors.Join(errs...), ErrMissing) {
+	if err == nil && errors.Is(errors.Join(errs...), objstore.ErrMissing) {
 		listed, err = c.ids(ctx, "backups")
 	}
 	if err != nil {
@@ -179,7 +180,7 @@ func (c Cluster) readBackups(ctx context.Context, ids []string) (backups []Backu
 	for i, id := range ids {
 		if errs[i] == nil {
 			backups = append(backups, all[i])
-		} else if !errors.Is(errs[i], ErrMissing) || slices.Contains(listed, id) {
+		} else if !errors.Is(errs[i], objstore.ErrMissing) || slices.Contains(listed, id) {
 			unreadable = append(unreadable, Unreadable{c.ID, id, errs[i]})
 		}
 	}

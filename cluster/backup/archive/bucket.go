@@ -17,66 +17,14 @@ import (
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
-	"github.com/minio/minio-go/v7/pkg/s3utils"
 
+	"vertebra/cluster/backup/objstore"
 	"vertebra/consensus/dial"
 )
 
-// bucketLocation is a parsed s3://BUCKET/PREFIX?endpoint=URL&region=NAME.
-type bucketLocation struct {
-	bucket, prefix, region string
-	// endpoint is nil for Amazon S3.
-	endpoint *url.URL
-}
-
-// parseBucket parses the text after s3://. Its errors never quote the text, which may contain a secret by mistake.
-func parseBucket(text string) (at bucketLocation, err error) {
-	text, options, _ := strings.Cut(text, "?")
-	at.bucket, at.prefix, _ = strings.Cut(text, "/")
-	at.prefix = strings.Trim(path.Clean("/"+at.prefix), "/")
-	const secrets = "credentials do not belong in the name of a bucket: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
-	if strings.ContainsAny(at.bucket, "@:") {
-		return at, errors.New(secrets + "; a server is named by ?endpoint=https://HOST:PORT")
-	}
-	if err := s3utils.CheckValidBucketName(at.bucket); err != nil {
-		return at, fmt.Errorf("s3://BUCKET/PREFIX: %w", err)
-	}
-	query, err := url.ParseQuery(options)
-	if err != nil {
-		return at, errors.New("invalid bucket options: write ?endpoint=URL&region=NAME")
-	}
-	for name := range query {
-		if name != "endpoint" && name != "region" {
-			return at, errors.New("a bucket has the options endpoint and region; " + secrets)
-		}
-	}
-	at.region = query.Get("region")
-	if !query.Has("endpoint") {
-		return at, nil
-	}
-	to, err := url.Parse(query.Get("endpoint"))
-	if err != nil || to.Scheme != "https" && to.Scheme != "http" || to.Host == "" || to.User != nil || strings.Trim(to.Path, "/") != "" {
-		return at, errors.New("the endpoint of a bucket is https://HOST:PORT or http://HOST:PORT")
-	}
-	at.endpoint = &url.URL{Scheme: to.Scheme, Host: to.Host}
-	return at, nil
-}
-
-// String returns the canonical form of the location.
-func (at bucketLocation) String() string {
-	var options []string
-	if at.endpoint != nil {
-		options = append(options, "endpoint="+at.endpoint.String())
-	}
-	if at.region != "" {
-		options = append(options, "region="+url.QueryEscape(at.region))
-	}
-	return strings.TrimSuffix("s3://"+path.Join(at.bucket, at.prefix)+"?"+strings.Join(options, "&"), "?")
-}
-
 // bucket is a Store that speaks S3.
 type bucket struct {
-	bucketLocation
+	objstore.Bucket
 	client *minio.Client
 	// noConditions and noBatches are set once the server turns out to lack If-None-Match or DeleteObjects.
 	noConditions, noBatches atomic.Bool
@@ -88,11 +36,11 @@ type bucket struct {
 const parallelDeletes = 32
 
 func openBucket(text string) (*bucket, error) {
-	at, err := parseBucket(text)
+	at, err := objstore.ParseBucket(text)
 	if err != nil {
 		return nil, err
 	}
-	endpoint := cmp.Or(at.endpoint, &url.URL{Scheme: "https", Host: "s3.amazonaws.com"})
+	endpoint := cmp.Or(at.Endpoint, &url.URL{Scheme: "https", Host: "s3.amazonaws.com"})
 	transport, err := minio.DefaultTransport(endpoint.Scheme == "https")
 	if err != nil {
 		return nil, err
@@ -100,10 +48,10 @@ func openBucket(text string) (*bucket, error) {
 	transport.DialContext = (&dial.Dialer{Timeout: stallTimeout / 2}).DialContext
 	transport.MaxIdleConnsPerHost = parallelDeletes * parallelFolders
 	transport.IdleConnTimeout = stallTimeout / 2 // a retry must not take another connection that a firewall has forgotten
-	b := &bucket{bucketLocation: at}
+	b := &bucket{Bucket: at}
 	b.client, err = minio.New(endpoint.Host, &minio.Options{
 		Creds: credentials.New(&requiredCredentials{}), Transport: observer{transport, &b.versioned},
-		Secure: endpoint.Scheme == "https", Region: cmp.Or(at.region, os.Getenv("AWS_REGION")),
+		Secure: endpoint.Scheme == "https", Region: cmp.Or(at.Region, os.Getenv("AWS_REGION")),
 		MaxRetries: 2, // the library needs a second attempt to correct the region; retrier does the rest
 	})
 	return b, err
@@ -162,7 +110,7 @@ func (o observer) RoundTrip(request *http.Request) (*http.Response, error) {
 	return response, nil
 }
 
-func (b *bucket) key(name string) string { return path.Join(b.prefix, name) }
+func (b *bucket) key(name string) string { return path.Join(b.Prefix, name) }
 
 // Create implements Store. It uses a single request, so no incomplete multipart upload is left behind, and sends only
 // an MD5 checksum, which every server supports.
@@ -171,10 +119,10 @@ func (b *bucket) Create(ctx context.Context, name string, content []byte) error 
 	conditional := !b.noConditions.Load()
 	if conditional {
 		options.SetMatchETagExcept("*")
-	} else if _, err := b.Get(ctx, name); !errors.Is(err, ErrMissing) {
-		return cmp.Or(err, ErrExists)
+	} else if _, err := b.Get(ctx, name); !errors.Is(err, objstore.ErrMissing) {
+		return cmp.Or(err, objstore.ErrExists)
 	}
-	_, err := b.client.PutObject(ctx, b.bucket, b.key(name), bytes.NewReader(content), int64(len(content)), options)
+	_, err := b.client.PutObject(ctx, b.Name, b.key(name), bytes.NewReader(content), int64(len(content)), options)
 	if conditional && minio.ToErrorResponse(err).Code == "NotImplemented" {
 		b.noConditions.Store(true)
 		return b.Create(ctx, name, content)
@@ -184,7 +132,7 @@ func (b *bucket) Create(ctx context.Context, name string, content []byte) error 
 
 // Get implements Store.
 func (b *bucket) Get(ctx context.Context, name string) ([]byte, error) {
-	body, info, _, err := minio.Core{Client: b.client}.GetObject(ctx, b.bucket, b.key(name), minio.GetObjectOptions{})
+	body, info, _, err := minio.Core{Client: b.client}.GetObject(ctx, b.Name, b.key(name), minio.GetObjectOptions{})
 	if err != nil {
 		return nil, classifyS3Error(err)
 	}
@@ -193,20 +141,20 @@ func (b *bucket) Get(ctx context.Context, name string) ([]byte, error) {
 }
 
 // List implements Store.
-func (b *bucket) List(ctx context.Context, folder, after string) (items []Item, err error) {
+func (b *bucket) List(ctx context.Context, folder, after string) (items []objstore.Item, err error) {
 	options := minio.ListObjectsOptions{Prefix: strings.TrimPrefix(b.key(folder)+"/", "/")}
 	if after != "" {
 		options.StartAfter = options.Prefix + after
 	}
-	for object := range b.client.ListObjectsIter(ctx, b.bucket, options) {
+	for object := range b.client.ListObjectsIter(ctx, b.Name, options) {
 		if err = classifyS3Error(object.Err); err != nil {
 			break
 		}
 		if name, isFolder := strings.CutSuffix(strings.TrimPrefix(object.Key, options.Prefix), "/"); name > after {
-			items = append(items, Item{name, object.Size, isFolder})
+			items = append(items, objstore.Item{name, object.Size, isFolder})
 		}
 	}
-	slices.SortFunc(items, func(a, b Item) int { return cmp.Compare(a.Name, b.Name) })
+	slices.SortFunc(items, func(a, b objstore.Item) int { return cmp.Compare(a.Name, b.Name) })
 	return items, cmp.Or(err, context.Cause(ctx)) // the library ends a cancelled listing without an error
 }
 
@@ -223,8 +171,8 @@ func (b *bucket) Remove(ctx context.Context, names ...string) error {
 		}
 	}
 	return forEach(ctx, len(names), parallelDeletes, func(ctx context.Context, i int) error {
-		err := classifyS3Error(b.client.RemoveObject(ctx, b.bucket, b.key(names[i]), minio.RemoveObjectOptions{}))
-		if errors.Is(err, ErrMissing) {
+		err := classifyS3Error(b.client.RemoveObject(ctx, b.Name, b.key(names[i]), minio.RemoveObjectOptions{}))
+		if errors.Is(err, objstore.ErrMissing) {
 			return nil
 		}
 		return err
@@ -236,7 +184,7 @@ func (b *bucket) removeBatch(ctx context.Context, names []string) error {
 	for i, name := range names {
 		objects[i].Key = b.key(name)
 	}
-	results, err := b.client.RemoveObjectsWithIter(ctx, b.bucket, slices.Values(objects), minio.RemoveObjectsOptions{})
+	results, err := b.client.RemoveObjectsWithIter(ctx, b.Name, slices.Values(objects), minio.RemoveObjectsOptions{})
 	if err != nil {
 		return err
 	}
@@ -257,11 +205,11 @@ func classifyS3Error(err error) error {
 		// The library reports any 404 as NoSuchKey, including the error page of a proxy.
 		return errors.New("received a 404 that is not an S3 response; check the endpoint and any proxy")
 	case response.Code == minio.NoSuchKey:
-		return ErrMissing
+		return objstore.ErrMissing
 	case response.Code == "InvalidObjectState":
-		return fmt.Errorf("%w: it was moved to an offline storage class", ErrMissing)
+		return fmt.Errorf("%w: it was moved to an offline storage class", objstore.ErrMissing)
 	case status == http.StatusPreconditionFailed:
-		return ErrExists
+		return objstore.ErrExists
 	case slices.Contains([]string{minio.AccessDenied, "InvalidAccessKeyId", "SignatureDoesNotMatch"}, response.Code):
 		return rejection{fmt.Errorf("%w (check AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY of this process, "+
 			"or its shared credentials file)", err)}

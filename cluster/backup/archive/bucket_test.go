@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"vertebra/cluster/backup/objstore"
 	"vertebra/lab/labbucket"
 )
 
@@ -34,7 +35,7 @@ func TestABucket(t *testing.T) {
 		putting.Go(func() error { return root.store.create(t.Context(), fmt.Sprintf("many/%04d", i), []byte{1}) })
 	}
 	check(t, putting.Wait())
-	if items := must(root.store.list(t.Context(), "many")); len(items) != many || items[many-1] != (Item{"1099", 1, false}) {
+	if items := must(root.store.list(t.Context(), "many")); len(items) != many || items[many-1] != (objstore.Item{"1099", 1, false}) {
 		t.Errorf("%d objects are listed", len(items))
 	}
 	var names []string
@@ -48,12 +49,12 @@ func TestABucket(t *testing.T) {
 	}
 
 	// Neither error may look like an empty archive.
-	if _, _, err := open("no-such-bucket").Backups(t.Context()); err == nil || IsDamage(err) {
+	if _, _, err := open("no-such-bucket").Backups(t.Context()); err == nil || objstore.IsDamage(err) {
 		t.Errorf("a bucket that is not there: %v", err)
 	}
 	t.Setenv("AWS_SECRET_ACCESS_KEY", "wrong-secret")
 	_, err := open(labbucket.Bucket).get(t.Context(), "large")
-	if err == nil || errors.Is(err, ErrMissing) || !strings.Contains(err.Error(), "AWS_SECRET_ACCESS_KEY") || strings.Contains(err.Error(), "wrong-secret") {
+	if err == nil || errors.Is(err, objstore.ErrMissing) || !strings.Contains(err.Error(), "AWS_SECRET_ACCESS_KEY") || strings.Contains(err.Error(), "wrong-secret") {
 		t.Errorf("a wrong secret: %v", err)
 	}
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/minio/minlz"
 
+	"vertebra/cluster/backup/objstore"
 	"vertebra/consensus"
 	"vertebra/storage"
 	"vertebra/storage/record"
@@ -105,7 +106,7 @@ func (c Chain) PutSegment(ctx context.Context, after consensus.EntryID, entries 
 	}
 	s := span{after.Index + 1, after.Index + uint64(len(entries))}
 	bytes, err := c.archive.put(ctx, c.segmentName(s), content)
-	if errors.Is(err, ErrExists) { // another leader may have encoded the same entries differently
+	if errors.Is(err, objstore.ErrExists) { // another leader may have encoded the same entries differently
 		if last, failed := c.lastEntry(ctx, s); failed == nil && last == entries[len(entries)-1].ID() {
 			return 0, nil
 		}
@@ -159,7 +160,7 @@ type segment struct {
 
 // contiguous returns the segments of a listing that continue from a log index without a gap. They may overlap, because
 // two leaders may have shipped the same entries.
-func contiguous(items []Item, end uint64) (segments []segment) {
+func contiguous(items []objstore.Item, end uint64) (segments []segment) {
 	var all []segment
 	for _, found := range items {
 		if s, ok := parseSegmentName(found.Name); ok && s.last > end {
@@ -180,16 +181,16 @@ func DecodeSegment(content []byte) (after consensus.EntryID, entries []consensus
 	r := record.Decoder{Rest: content}
 	after = consensus.EntryID{Index: r.Uvarint(), Term: r.Uvarint(), Sum: r.Uvarint()}
 	if size, err := minlz.DecodedLen(r.Rest); r.Bad || err != nil || size > minlz.MaxBlockSize {
-		return after, nil, ErrDamaged
+		return after, nil, objstore.ErrDamaged
 	}
 	if r.Rest, err = minlz.Decode(nil, r.Rest); err != nil {
-		return after, nil, ErrDamaged
+		return after, nil, objstore.ErrDamaged
 	}
 	for len(r.Rest) > 0 && !r.Bad {
 		entries = append(entries, consensus.RawEntry{Index: after.Index + 1 + uint64(len(entries)), Term: r.Uvarint(), Data: r.Bytes()})
 	}
 	if r.Bad || len(entries) == 0 {
-		return after, nil, ErrDamaged
+		return after, nil, objstore.ErrDamaged
 	}
 	return after, entries, nil
 }
@@ -214,7 +215,7 @@ func (c Chain) Contents(ctx context.Context) (has Contents, err error) {
 	}
 	has.Chain, has.Key = c, b.Key
 	if has.Manifest, err = storage.DecodeManifest(b.Manifest); err != nil {
-		return has, fmt.Errorf("%s/base: %w: this build cannot read its manifest", c.folder, ErrNewer)
+		return has, fmt.Errorf("%s/base: %w: this build cannot read its manifest", c.folder, objstore.ErrNewer)
 	}
 	items, err := c.archive.store.list(ctx, c.folder)
 	if err != nil {
@@ -230,7 +231,7 @@ func (c Chain) Contents(ctx context.Context) (has Contents, err error) {
 	}
 	for number := range has.Manifest.Parts {
 		if !parts[c.partName(number)] {
-			return has, fmt.Errorf("%s: %w", c.partName(number), ErrMissing)
+			return has, fmt.Errorf("%s: %w", c.partName(number), objstore.ErrMissing)
 		}
 	}
 	has.segments = contiguous(items, has.Manifest.Index)
@@ -282,10 +283,10 @@ func (c Contents) Reaches(to ShardCut) error {
 func (c Contents) segmentsReach(to ShardCut) error {
 	m := &c.Manifest
 	if uint16(m.Shard) != to.Shard || m.Low != to.Low || m.High != to.High || m.Index > to.Index {
-		return fmt.Errorf("%s/base: %w: it does not match shard %d", c.folder, ErrDamaged, to.Shard)
+		return fmt.Errorf("%s/base: %w: it does not match shard %d", c.folder, objstore.ErrDamaged, to.Shard)
 	}
 	if c.End() < min(to.Index, to.segmentsEnd().Index) {
-		return fmt.Errorf("%s: the segment with entry %d: %w", c.folder, c.End()+1, ErrMissing)
+		return fmt.Errorf("%s: the segment with entry %d: %w", c.folder, c.End()+1, objstore.ErrMissing)
 	}
 	return nil
 }
@@ -310,7 +311,7 @@ func (c Contents) Replay(ctx context.Context, to ShardCut, apply func([]consensu
 			joint = entries[0].ID()
 		}
 		if err != nil || len(entries) == 0 || !joint.Matches(at) {
-			return fmt.Errorf("%s: %w: it does not continue from entry %d", names[read], ErrDamaged, at.Index)
+			return fmt.Errorf("%s: %w: it does not continue from entry %d", names[read], objstore.ErrDamaged, at.Index)
 		}
 		entries = entries[:min(uint64(len(entries)), to.Index-at.Index)]
 		if err := apply(entries); err != nil {
@@ -331,7 +332,7 @@ func (c Contents) Replay(ctx context.Context, to ShardCut, apply func([]consensu
 		}
 	}
 	if !at.Matches(to.EntryID) {
-		return fmt.Errorf("%s: %w: entry %d does not match the cut", c.folder, ErrDamaged, to.Index)
+		return fmt.Errorf("%s: %w: entry %d does not match the cut", c.folder, objstore.ErrDamaged, to.Index)
 	}
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"path"
 	"time"
 
+	"vertebra/cluster/backup/objstore"
 	"vertebra/storage/record"
 )
 
@@ -28,7 +29,7 @@ func (c Cluster) HasErasure(ctx context.Context, e record.Erasure) (bool, error)
 // putOrRepair writes an object with a name that determines its content. It keeps an intact one, and replaces a corrupt
 // one.
 func (a *Archive) putOrRepair(ctx context.Context, name string, value any) error {
-	if err := a.putJSON(ctx, name, value); !errors.Is(err, ErrExists) {
+	if err := a.putJSON(ctx, name, value); !errors.Is(err, objstore.ErrExists) {
 		return err
 	}
 	if intact, err := a.isIntact(ctx, name); intact || err != nil {
@@ -43,10 +44,10 @@ func (a *Archive) putOrRepair(ctx context.Context, name string, value any) error
 // isIntact reports whether an object exists and has the right checksum.
 func (a *Archive) isIntact(ctx context.Context, name string) (bool, error) {
 	_, err := a.get(ctx, name)
-	if err != nil && !IsUnreadable(err) {
+	if err != nil && !objstore.IsUnreadable(err) {
 		return false, err
 	}
-	return !IsDamage(err), nil
+	return !objstore.IsDamage(err), nil
 }
 
 // Erasures returns the erasures that a point in time may lack, oldest first. It skips older ones, which may have been
@@ -66,7 +67,7 @@ func (c Cluster) Erasures(ctx context.Context, since time.Time) (found []record.
 			continue
 		}
 		errs = append(errs, err)
-		if !IsUnreadable(err) {
+		if !objstore.IsUnreadable(err) {
 			break // the archive is unreachable
 		}
 	}

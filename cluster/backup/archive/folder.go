@@ -11,6 +11,7 @@ import (
 	"strings"
 	"syscall"
 
+	"vertebra/cluster/backup/objstore"
 	"vertebra/storage"
 )
 
@@ -91,8 +92,8 @@ func (f *folder) Create(ctx context.Context, name string, content []byte) error 
 		if err = errors.Join(err, draft.Close()); err == nil {
 			err = linkExclusively(draft.Name(), f.path(name))
 		}
-		_ = os.Remove(draft.Name())                  // a leftover is pruned with its directory
-		if err == nil || errors.Is(err, ErrExists) { // an earlier attempt may have linked it and failed to sync
+		_ = os.Remove(draft.Name())                           // a leftover is pruned with its directory
+		if err == nil || errors.Is(err, objstore.ErrExists) { // an earlier attempt may have linked it and failed to sync
 			if err := storage.SyncDirs(storage.OSFS(), dir); err != nil {
 				return none, err
 			}
@@ -110,11 +111,11 @@ func linkExclusively(draft, name string) error {
 		if _, err = os.Lstat(name); errors.Is(err, fs.ErrNotExist) {
 			return os.Rename(draft, name)
 		} else if err == nil {
-			return ErrExists
+			return objstore.ErrExists
 		}
 	}
 	if errors.Is(err, fs.ErrExist) {
-		return ErrExists
+		return objstore.ErrExists
 	}
 	return err
 }
@@ -124,7 +125,7 @@ func (f *folder) Get(ctx context.Context, name string) ([]byte, error) {
 	return interruptibly(ctx, f, func() ([]byte, error) {
 		file, err := os.Open(f.path(name))
 		if errors.Is(err, fs.ErrNotExist) {
-			return nil, ErrMissing
+			return nil, objstore.ErrMissing
 		} else if err != nil {
 			return nil, err
 		}
@@ -138,8 +139,8 @@ func (f *folder) Get(ctx context.Context, name string) ([]byte, error) {
 }
 
 // List implements Store.
-func (f *folder) List(ctx context.Context, dir, after string) ([]Item, error) {
-	return interruptibly(ctx, f, func() (items []Item, _ error) {
+func (f *folder) List(ctx context.Context, dir, after string) ([]objstore.Item, error) {
+	return interruptibly(ctx, f, func() (items []objstore.Item, _ error) {
 		entries, err := os.ReadDir(f.path(dir))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, err
@@ -155,7 +156,7 @@ func (f *folder) List(ctx context.Context, dir, after string) ([]Item, error) {
 				return nil, err
 			}
 			reportProgress(ctx)
-			items = append(items, Item{entry.Name(), info.Size(), entry.IsDir()})
+			items = append(items, objstore.Item{entry.Name(), info.Size(), entry.IsDir()})
 		}
 		return items, nil
 	})

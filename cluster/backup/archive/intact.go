@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"vertebra/cluster/backup/objstore"
 	"vertebra/consensus"
 )
 
@@ -56,7 +57,7 @@ func (s intactSearch) newestAfter(ctx context.Context, b Backup) (Cut, error) {
 	for len(names) > 0 && err == nil {
 		middle := len(names) / 2
 		var cuts []Cut
-		if cuts, err = s.cluster.archive.getCuts(ctx, names[middle]); IsDamage(err) {
+		if cuts, err = s.cluster.archive.getCuts(ctx, names[middle]); objstore.IsDamage(err) {
 			names, err = slices.Delete(names, middle, middle+1), nil
 			continue
 		}
@@ -86,7 +87,7 @@ func (s intactSearch) accepts(ctx context.Context, cut Cut) (bool, error) {
 		chain, known := s.chains[shard.Chain]
 		if !known {
 			var err error
-			if chain, err = s.readChain(ctx, shard); err != nil && !IsDamage(err) {
+			if chain, err = s.readChain(ctx, shard); err != nil && !objstore.IsDamage(err) {
 				return false, err
 			}
 			s.chains[shard.Chain] = chain

@@ -11,6 +11,7 @@ import (
 	"path"
 	"slices"
 
+	"vertebra/cluster/backup/objstore"
 	"vertebra/consensus"
 	"vertebra/storage/record"
 )
@@ -89,7 +90,7 @@ func splitJournal(content []byte) (cuts []byte, fragments map[string][]byte) {
 
 func decodeCuts(name string, content []byte) (cuts []Cut, err error) {
 	if encoded, _ := splitJournal(content); json.Unmarshal(encoded, &cuts) != nil || len(cuts) == 0 {
-		return nil, fmt.Errorf("%s: %w", name, ErrDamaged)
+		return nil, fmt.Errorf("%s: %w", name, objstore.ErrDamaged)
 	}
 	return cuts, nil
 }
@@ -118,7 +119,7 @@ func (c Cluster) markIncomplete(cuts []Cut, backup string, names []string) {
 
 func (c Cluster) missingFromJournal(of ShardCut) error {
 	return fmt.Errorf("%s: an object from %s to %s with entries of shard %d: %w",
-		c.journalFolder(of.Journal.Backup), of.Journal.First, of.Journal.Last, of.Shard, ErrMissing)
+		c.journalFolder(of.Journal.Backup), of.Journal.First, of.Journal.Last, of.Shard, objstore.ErrMissing)
 }
 
 // journalNames lists the objects that cover the journal ranges of some shards of one cut.
@@ -173,7 +174,7 @@ func (c Cluster) readTails(ctx context.Context, tails []*tail) error {
 	for err == nil && len(names) > 0 {
 		for content, failed := range c.archive.getAll(ctx, names, readAhead) { // stops after an error
 			names = names[1:]
-			if !IsUnreadable(failed) {
+			if !objstore.IsUnreadable(failed) {
 				err = failed
 			}
 			_, fragments := splitJournal(content)
@@ -202,7 +203,7 @@ func (c Cluster) Resume(ctx context.Context, cut Cut) ([]consensus.EntryID, erro
 			end, err = chain.lastEntry(ctx, later[len(later)-1].span)
 		}
 		ends[i], tails[i] = end, (&tail{to: to, end: end})
-		if IsUnreadable(err) {
+		if objstore.IsUnreadable(err) {
 			return nil
 		}
 		return err
@@ -217,7 +218,7 @@ func (c Cluster) Resume(ctx context.Context, cut Cut) ([]consensus.EntryID, erro
 		if t := tails[i]; len(t.entries) > 0 {
 			_, err = c.Chain(t.to.Chain).PutSegment(ctx, ends[i], t.entries)
 			ends[i] = t.end
-			if errors.Is(err, ErrExists) {
+			if errors.Is(err, objstore.ErrExists) {
 				ends[i], err = consensus.EntryID{}, nil
 			}
 		}

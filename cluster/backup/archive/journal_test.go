@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"testing"
 
+	"vertebra/cluster/backup/objstore"
 	"vertebra/consensus"
 )
 
@@ -33,8 +34,8 @@ func TestReplayFromTheJournal(t *testing.T) {
 	}{
 		"consecutive":     {"a", []span{{13, 14}, {15, 20}}, nil},
 		"overlapping":     {"a", []span{{13, 16}, {13, 14}, {15, 20}}, nil},
-		"a gap":           {"a", []span{{13, 14}, {16, 20}}, ErrMissing},
-		"another history": {"b", []span{{13, 20}}, ErrMissing},
+		"a gap":           {"a", []span{{13, 14}, {16, 20}}, objstore.ErrMissing},
+		"another history": {"b", []span{{13, 20}}, objstore.ErrMissing},
 	} {
 		ctx, c := t.Context(), must(Open(t.TempDir(), nil)).Cluster("c1")
 		putJournalled(t, c, test.history, test.spans...)

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"vertebra/cluster/backup/objstore"
 	"vertebra/consensus/pacing"
 )
 
@@ -24,7 +25,7 @@ const (
 
 // PutJob marks a backup as in progress, which protects its chains. The job must call it before choosing or starting them.
 func (c Cluster) PutJob(ctx context.Context, id string) error {
-	if err := c.archive.putJSON(ctx, c.JobName(id), struct{}{}); !errors.Is(err, ErrExists) {
+	if err := c.archive.putJSON(ctx, c.JobName(id), struct{}{}); !errors.Is(err, objstore.ErrExists) {
 		return err
 	}
 	return nil // an earlier leader wrote it
@@ -138,7 +139,7 @@ func (s *Survey) findExpired(ctx context.Context, c Cluster, all []Backup, unrea
 		if err != nil {
 			return err
 		}
-		if slices.ContainsFunc(later, func(i Item) bool { return len(i.Name) == len(cutsTime) }) {
+		if slices.ContainsFunc(later, func(i objstore.Item) bool { return len(i.Name) == len(cutsTime) }) {
 			oldest--
 		}
 	}
@@ -155,7 +156,7 @@ func (s *Survey) findExpired(ctx context.Context, c Cluster, all []Backup, unrea
 }
 
 // unused returns the folders that neither backups nor running jobs need. Chains come first, as they are the largest.
-func (c Cluster) unused(chains []Item, journals, running []string, backups []Backup) (folders []string) {
+func (c Cluster) unused(chains []objstore.Item, journals, running []string, backups []Backup) (folders []string) {
 	needed, newest := map[string]bool{}, ""
 	for _, id := range running {
 		needed[id] = true
@@ -326,7 +327,7 @@ func (c Cluster) checkOrphaned(ctx context.Context, name string) error {
 		id = jobOfChain(name)
 	}
 	b, err := c.Backup(ctx, id)
-	if errors.Is(err, ErrMissing) {
+	if errors.Is(err, objstore.ErrMissing) {
 		return nil
 	}
 	if err == nil && (id == name || slices.ContainsFunc(b.Shards, func(s ShardCut) bool { return s.Chain == name })) {

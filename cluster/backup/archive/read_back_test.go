@@ -8,6 +8,8 @@ import (
 	"slices"
 	"sync"
 	"testing"
+
+	"vertebra/cluster/backup/objstore"
 )
 
 // largeChain returns a chain whose base is followed by eight segments of one entry, each a quarter of the rotation's
@@ -84,7 +86,7 @@ func TestReadBackSinceFindsDamage(t *testing.T) {
 				next, err := contents.ReadBackSince(t.Context(), was, since.EntryID, to)
 				was.Next, errs = next, append(errs, err)
 			}
-			if slices.IndexFunc(errs, IsDamage) != c.passes {
+			if slices.IndexFunc(errs, objstore.IsDamage) != c.passes {
 				t.Errorf("successive backups return %v", errs)
 			}
 		})

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"vertebra/cluster/backup/objstore"
 	"vertebra/consensus/pacing"
 )
 
@@ -22,24 +23,16 @@ type Store interface {
 	Get(ctx context.Context, name string) ([]byte, error)
 	// List returns the direct children of a folder whose names sort after the given one, in order. A folder that does
 	// not exist is empty. On failure List may also return the beginning of the listing.
-	List(ctx context.Context, folder, after string) ([]Item, error)
+	List(ctx context.Context, folder, after string) ([]objstore.Item, error)
 	// Remove deletes up to 1,000 objects, ignoring those that do not exist.
 	Remove(ctx context.Context, names ...string) error
-}
-
-// Item is an object or a folder in a listing.
-type Item struct {
-	// Name is relative to the listed folder.
-	Name   string
-	Bytes  int64
-	Folder bool
 }
 
 // rejection marks an error as an ErrRejected without changing its text.
 type rejection struct{ error }
 
 // Unwrap supports errors.Is.
-func (r rejection) Unwrap() []error { return []error{r.error, ErrRejected} }
+func (r rejection) Unwrap() []error { return []error{r.error, objstore.ErrRejected} }
 
 const (
 	// stallTimeout is how long the first attempt at a request may make no progress. Later attempts get twice as long.
@@ -82,7 +75,7 @@ const maxObjectBytes = 256 << 20
 // readObject reads an object whose size is known, or negative.
 func readObject(r io.Reader, size int64) ([]byte, error) {
 	if size > maxObjectBytes {
-		return nil, ErrDamaged
+		return nil, objstore.ErrDamaged
 	}
 	content := bytes.NewBuffer(make([]byte, 0, max(size, 0)+bytes.MinRead))
 	_, err := content.ReadFrom(io.LimitReader(r, maxObjectBytes))
@@ -100,7 +93,7 @@ func (r retrier) do(ctx context.Context, what string, request func(context.Conte
 	var last error
 	for timeout, backoff := stallTimeout, minBackoff; ctx.Err() == nil; backoff = pacing.Double(backoff, maxBackoff) {
 		err := attempt(ctx, timeout, request)
-		if err == nil || IsDamage(err) || errors.Is(err, ErrExists) || errors.Is(err, ErrRejected) {
+		if err == nil || objstore.IsDamage(err) || errors.Is(err, objstore.ErrExists) || errors.Is(err, objstore.ErrRejected) {
 			return err
 		}
 		if ctx.Err() != nil {
@@ -148,16 +141,16 @@ func (r retrier) get(ctx context.Context, name string) (content []byte, err erro
 	return content, err
 }
 
-func (r retrier) list(ctx context.Context, folder string) ([]Item, error) {
+func (r retrier) list(ctx context.Context, folder string) ([]objstore.Item, error) {
 	return r.listAfter(ctx, folder, "")
 }
 
 // listAfter continues an interrupted listing where it stopped. A listing with subfolders starts again instead, because
 // S3 returns those out of order with the objects.
-func (r retrier) listAfter(ctx context.Context, folder, after string) (items []Item, _ error) {
+func (r retrier) listAfter(ctx context.Context, folder, after string) (items []objstore.Item, _ error) {
 	err := r.do(ctx, "listing "+folder+"/", func(ctx context.Context) error {
 		some, err := r.store.List(ctx, folder, after)
-		if len(some) > 0 && (err == nil || !slices.ContainsFunc(some, func(i Item) bool { return i.Folder })) {
+		if len(some) > 0 && (err == nil || !slices.ContainsFunc(some, func(i objstore.Item) bool { return i.Folder })) {
 			items, after = append(items, some...), some[len(some)-1].Name
 		}
 		return err

@@ -16,6 +16,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"vertebra/cluster/backup/objstore"
 	"vertebra/consensus/pacing"
 )
 
@@ -24,7 +25,7 @@ type faultyStore struct {
 	Store
 	create func(context.Context, string, []byte) error
 	get    func(context.Context, string) ([]byte, error)
-	list   func(context.Context, string, string) ([]Item, error)
+	list   func(context.Context, string, string) ([]objstore.Item, error)
 }
 
 // Create implements Store.
@@ -44,7 +45,7 @@ func (s *faultyStore) Get(ctx context.Context, name string) ([]byte, error) {
 }
 
 // List implements Store.
-func (s *faultyStore) List(ctx context.Context, folder, after string) ([]Item, error) {
+func (s *faultyStore) List(ctx context.Context, folder, after string) ([]objstore.Item, error) {
 	if s.list != nil {
 		return s.list(ctx, folder, after)
 	}
@@ -78,7 +79,7 @@ func TestRequestsAreRetried(t *testing.T) {
 		"one stall":        {hang, time.Second, 31 * time.Second, nil, true},
 		"endless stalls":   {hang, time.Hour, 7 * time.Minute, errStalled, true},
 		"a slow download":  {trickle, time.Hour, 10 * time.Minute, nil, false},
-		"a rejection":      {fail(rejection{errBusy}), time.Hour, 0, ErrRejected, false},
+		"a rejection":      {fail(rejection{errBusy}), time.Hour, 0, objstore.ErrRejected, false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			a, store := openFaulty(t)
@@ -109,7 +110,7 @@ func TestRetriesKeepProgress(t *testing.T) {
 			}
 			return errors.New("the response was lost")
 		}
-		store.list = func(ctx context.Context, folder, after string) ([]Item, error) {
+		store.list = func(ctx context.Context, folder, after string) ([]objstore.Item, error) {
 			items := must(store.Store.List(ctx, folder, after))
 			if len(items) > 2 {
 				return items[:2], errors.New("the second page failed")
@@ -154,19 +155,19 @@ func TestS3ErrorsAreClassified(t *testing.T) {
 		body   string
 		want   error // nil if the request is to be retried
 	}{
-		{404, s3Error("NoSuchKey"), ErrMissing},
+		{404, s3Error("NoSuchKey"), objstore.ErrMissing},
 		{404, "404 page not found", nil},
 		{404, "<html>Not found</html>", nil},
-		{404, s3Error("NoSuchBucket"), ErrRejected},
-		{403, s3Error("AccessDenied"), ErrRejected},
-		{403, s3Error("InvalidObjectState"), ErrMissing},
+		{404, s3Error("NoSuchBucket"), objstore.ErrRejected},
+		{403, s3Error("AccessDenied"), objstore.ErrRejected},
+		{403, s3Error("InvalidObjectState"), objstore.ErrMissing},
 		{409, s3Error("ConditionalRequestConflict"), nil},
-		{412, s3Error("PreconditionFailed"), ErrExists},
+		{412, s3Error("PreconditionFailed"), objstore.ErrExists},
 		{503, s3Error("SlowDown"), nil},
 	} {
 		a := mockBucket(t, func(w http.ResponseWriter, _ *http.Request) { http.Error(w, c.body, c.status) })
 		_, err := a.bucket.Get(t.Context(), "a")
-		for _, class := range []error{ErrMissing, ErrRejected, ErrExists} {
+		for _, class := range []error{objstore.ErrMissing, objstore.ErrRejected, objstore.ErrExists} {
 			if err == nil || errors.Is(err, class) != (c.want == class) {
 				t.Errorf("%d %s: got %v, want %v", c.status, c.body, err, c.want)
 			}
@@ -180,7 +181,7 @@ func TestCredentialsAreRequired(t *testing.T) {
 		t.Setenv("AWS_ACCESS_KEY_ID", c.id)
 		t.Setenv("AWS_SECRET_ACCESS_KEY", "")
 		check(t, os.WriteFile(os.Getenv("AWS_SHARED_CREDENTIALS_FILE"), []byte(c.file), 0o600))
-		if _, err := a.get(t.Context(), "a"); !errors.Is(err, ErrRejected) || strings.Contains(err.Error(), "hush") {
+		if _, err := a.get(t.Context(), "a"); !errors.Is(err, objstore.ErrRejected) || strings.Contains(err.Error(), "hush") {
 			t.Errorf("%+v: %v", c, err)
 		}
 	}
@@ -201,7 +202,7 @@ func TestAMinimalS3Server(t *testing.T) {
 		}
 	})
 	check(t, a.store.create(t.Context(), "new", []byte{1}))
-	if err := a.store.create(t.Context(), "taken", []byte{1}); !errors.Is(err, ErrExists) {
+	if err := a.store.create(t.Context(), "taken", []byte{1}); !errors.Is(err, objstore.ErrExists) {
 		t.Errorf("overwriting an object: %v", err)
 	}
 	check(t, errors.Join(a.store.remove(t.Context(), "a", "b"), a.store.remove(t.Context(), "c", "d")))

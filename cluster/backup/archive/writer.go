@@ -7,6 +7,8 @@ import (
 	"path"
 	"strconv"
 	"time"
+
+	"vertebra/cluster/backup/objstore"
 )
 
 // WriteClaim is a leader's claim to a cluster's part of the archive. Only the claim with the highest epoch is valid, and a
@@ -44,7 +46,7 @@ func (c Cluster) Writer(ctx context.Context) (w WriteClaim, err error) {
 		return w, err
 	}
 	newest := epochs[len(epochs)-1]
-	if err = c.unencrypted().getJSON(ctx, c.writerName(newest), &w); errors.Is(err, ErrDamaged) {
+	if err = c.unencrypted().getJSON(ctx, c.writerName(newest), &w); errors.Is(err, objstore.ErrDamaged) {
 		return WriteClaim{Epoch: newest}, nil
 	}
 	return w, err
@@ -52,7 +54,7 @@ func (c Cluster) Writer(ctx context.Context) (w WriteClaim, err error) {
 
 // Claim writes a claim. It returns ErrSuperseded if another writer took the epoch first.
 func (c Cluster) Claim(ctx context.Context, w WriteClaim) error {
-	if err := c.unencrypted().putJSON(ctx, c.writerName(w.Epoch), w); err != nil && !errors.Is(err, ErrExists) {
+	if err := c.unencrypted().putJSON(ctx, c.writerName(w.Epoch), w); err != nil && !errors.Is(err, objstore.ErrExists) {
 		return err
 	}
 	return c.CheckClaim(ctx, w)
@@ -63,12 +65,12 @@ func (c Cluster) Claim(ctx context.Context, w WriteClaim) error {
 func (c Cluster) CheckClaim(ctx context.Context, w WriteClaim) error {
 	if _, err := c.archive.store.get(ctx, c.writerName(w.Epoch+1)); err == nil {
 		return ErrSuperseded
-	} else if !errors.Is(err, ErrMissing) {
+	} else if !errors.Is(err, objstore.ErrMissing) {
 		return err
 	}
 	var stored WriteClaim
 	err := c.unencrypted().getJSON(ctx, c.writerName(w.Epoch), &stored)
-	if IsDamage(err) || err == nil && stored != w {
+	if objstore.IsDamage(err) || err == nil && stored != w {
 		return ErrSuperseded
 	}
 	return err

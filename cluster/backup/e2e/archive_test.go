@@ -19,6 +19,7 @@ import (
 	"vertebra/cluster"
 	"vertebra/cluster/backup"
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/backup/objstore"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/versions"
@@ -77,10 +78,10 @@ func (s testStore) Get(ctx context.Context, name string) ([]byte, error) {
 }
 
 // List implements archive.Store. Like S3, it needs one request for every 1,000 objects.
-func (s testStore) List(ctx context.Context, folder, after string) ([]archive.Item, error) {
+func (s testStore) List(ctx context.Context, folder, after string) ([]objstore.Item, error) {
 	items, err := s.next.List(ctx, folder, after)
-	if found, ok := s.filler.Load(folder); ok && found.([]archive.Item)[0].Name > after {
-		items = slices.Concat(found.([]archive.Item), items)
+	if found, ok := s.filler.Load(folder); ok && found.([]objstore.Item)[0].Name > after {
+		items = slices.Concat(found.([]objstore.Item), items)
 	}
 	Pause(s.t, time.Duration(len(items)/1000)*s.latency)
 	if err := s.request("list"); err != nil {
@@ -294,7 +295,7 @@ func TestArchiveIsFull(t *testing.T) {
 		TakeBackup(t, n, backup.Job{Archive: a.dir, Full: true})
 		a.inject(func(method string) error {
 			if method == "create" && slices.Contains(a.glob("shards/*"), old) {
-				return archive.ErrRejected
+				return objstore.ErrRejected
 			}
 			return nil
 		})
@@ -309,7 +310,7 @@ func TestArchiveIsFull(t *testing.T) {
 func TestArchiveIsAppendOnly(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		a := newTestArchive(t)
-		a.inject(func(method string) error { return map[string]error{"remove": archive.ErrRejected}[method] })
+		a.inject(func(method string) error { return map[string]error{"remove": objstore.ErrRejected}[method] })
 		n := StartPopulated(t, 10, a.config)
 		a.schedule(n, keepBriefly)
 		TakeBackup(t, n, backup.Job{Archive: a.dir, Full: true})
@@ -454,12 +455,12 @@ func TestArchiveWithADayOfLog(t *testing.T) {
 		}
 		writeRate := float64(a.created.Load()-before) / time.Since(began).Seconds()
 
-		day := slices.Repeat([]archive.Item{{Name: "log-0000000000000000" + fillerSuffix}}, perDay)
+		day := slices.Repeat([]objstore.Item{{Name: "log-0000000000000000" + fillerSuffix}}, perDay)
 		old := a.glob("shards/*")
 		for _, dir := range old {
 			a.filler.Store(dir[len(a.dir)+1:], day)
 		}
-		cuts := make([]archive.Item, perDay)
+		cuts := make([]objstore.Item, perDay)
 		for i := range cuts {
 			cuts[i].Name = fmt.Sprintf("%05d%s", i, fillerSuffix)
 		}

@@ -14,6 +14,8 @@ import (
 	"vertebra/cluster"
 	"vertebra/cluster/backup"
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/backup/objstore"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/datadir"
 	"vertebra/cluster/placement"
@@ -45,7 +47,7 @@ func TestBackupAndRestore(t *testing.T) {
 			}
 			return nil
 		})
-		if _, err := OpenArchive(t, location, nil).Find(t.Context(), archive.Choice{}); !errors.Is(err, archive.ErrKey) {
+		if _, err := OpenArchive(t, location, nil).Find(t.Context(), archive.Choice{}); !errors.Is(err, objstore.ErrKey) {
 			t.Errorf("without keys: %v", err)
 		}
 		oldID, _ := nodes[0].Control().ClusterID(t.Context())
@@ -56,7 +58,7 @@ func TestBackupAndRestore(t *testing.T) {
 		a := OpenArchive(t, location, keys)
 		early := RestoreStandalone(t, RestoreOptionsFor(t, a, archive.Choice{Backup: first.ID}))
 		CheckAllPatients(t, []*cluster.Node{early}, people)
-		if body, _ := Get(t, early, "later", cluster.Freshness{}); body != "" {
+		if body, _ := Get(t, early, "later", base.Freshness{}); body != "" {
 			t.Errorf("the first backup has %q", body)
 		}
 		CheckIntegrity(t, early)
@@ -68,7 +70,7 @@ func TestBackupAndRestore(t *testing.T) {
 		}
 		one := StartNode(t, NetworkConfig(t, filepath.Dir(r.Dir), "r1", func(c *cluster.Config) { c.Keys, c.Shards = r.Keys, 6 }))
 		t.Cleanup(func() { _ = one.Close() })
-		if body, _ := Get(t, one, "later", cluster.Freshness{Level: cluster.Positioned, Position: position}); body != "later|york" {
+		if body, _ := Get(t, one, "later", base.Freshness{Level: base.Positioned, Position: position}); body != "later|york" {
 			t.Errorf("at a position of the old cluster the second backup has %q", body)
 		}
 		if id, err := one.Control().ClusterID(t.Context()); err != nil || id == oldID || len(one.Control().Directory.Load().Nodes) != 1 || BackupReport(t, one).Last != nil {
@@ -161,12 +163,12 @@ func TestRejectedBackups(t *testing.T) {
 				t.Errorf("%+v, want %q", got, want)
 			}
 			err := nodes[1].Backups().SetSchedule(t.Context(), &backup.Schedule{Archive: location, Every: time.Hour, Keep: time.Hour})
-			if !errors.As(err, new(*cluster.RefusedError)) || !strings.Contains(err.Error(), want) {
+			if !errors.As(err, new(*base.RefusedError)) || !strings.Contains(err.Error(), want) {
 				t.Errorf("a schedule: %v, want %q", err, want)
 			}
 		}
 		for _, job := range []backup.Job{{Archive: "relative"}, {Archive: "ftp://host/a"}, {Archive: "/a", Rate: 1}} {
-			if _, err := nodes[0].Backups().Create(t.Context(), job); !errors.As(err, new(*cluster.RefusedError)) {
+			if _, err := nodes[0].Backups().Create(t.Context(), job); !errors.As(err, new(*base.RefusedError)) {
 				t.Errorf("%+v: %v", job, err)
 			}
 		}

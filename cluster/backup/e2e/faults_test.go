@@ -22,6 +22,7 @@ import (
 	"vertebra/cluster"
 	"vertebra/cluster/backup"
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
@@ -102,7 +103,7 @@ func (s *sequence) run(ctx context.Context, t testing.TB, node func() *cluster.N
 		var id record.RequestID
 		binary.LittleEndian.PutUint64(id[copy(id[:], s.name):], uint64(write))
 		s.note(&s.begun)
-		for err := cluster.ErrUnavailable; err != nil; {
+		for err := base.ErrUnavailable; err != nil; {
 			ThinkTime(t, testenv.Size(50*time.Millisecond, 5*time.Millisecond))
 			if ctx.Err() != nil {
 				return
@@ -140,7 +141,7 @@ func (s *sequence) check(t *testing.T, n *cluster.Node, at time.Time) {
 	t.Helper()
 	count, stored := 0, make([]int, sequenceSubjects)
 	for i := range stored {
-		body, version := Get(t, n, s.subject(i), cluster.Freshness{})
+		body, version := Get(t, n, s.subject(i), base.Freshness{})
 		if want := fmt.Sprint(i+(int(version)-1)*sequenceSubjects, "|leeds"); version > 0 && body != want {
 			t.Errorf("%s: version %d is %q, want %q", s.name, version, body, want)
 		}
@@ -318,7 +319,7 @@ func TestCutIsConsistentAcrossShards(t *testing.T) {
 			})
 		}))
 		var mu sync.Mutex
-		var places []cluster.LogPosition // of the writes, in their order
+		var places []base.LogPosition // of the writes, in their order
 		ctx, stop := context.WithCancel(t.Context())
 		var writing sync.WaitGroup
 		writing.Go(func() {
@@ -360,13 +361,13 @@ func TestCutIsConsistentAcrossShards(t *testing.T) {
 		for id := range nodes[0].Table().Shards() {
 			from := written()
 			Until(t, "writes go on", func() bool { return written() > from+30 })
-			unheld = append(unheld, nodes[0].Table().ShardByID(cluster.ShardID(id)).Local().Visible.Load())
+			unheld = append(unheld, nodes[0].Table().ShardByID(base.ShardID(id)).Local().Visible.Load())
 		}
 		stop()
 		writing.Wait()
 		torn := func(cut []uint64) bool {
-			lacks := slices.IndexFunc(places, func(p cluster.LogPosition) bool { return p.Index > cut[p.Shard] })
-			return lacks >= 0 && slices.ContainsFunc(places[lacks:], func(p cluster.LogPosition) bool { return p.Index <= cut[p.Shard] })
+			lacks := slices.IndexFunc(places, func(p base.LogPosition) bool { return p.Index > cut[p.Shard] })
+			return lacks >= 0 && slices.ContainsFunc(places[lacks:], func(p base.LogPosition) bool { return p.Index <= cut[p.Shard] })
 		}
 		if at := slices.IndexFunc(cuts, torn); at >= 0 {
 			t.Errorf("the cut %v is of no moment", cuts[at])

@@ -12,7 +12,9 @@ import (
 	"time"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
+	"vertebra/cluster/jobs/jobapi"
 	"vertebra/storage/record"
 )
 
@@ -53,18 +55,18 @@ func areaOf(of string) uint64 {
 	return h.Sum64() % uint64(*outboxOrgs/2)
 }
 
-func (a *areas) match(v record.Reader, e cluster.Event) (out []cluster.Delivery, err error) {
+func (a *areas) match(v record.Reader, e jobapi.Event) (out []jobapi.Delivery, err error) {
 	began := time.Now()
 	body := fmt.Appendf(nil, "%d %s", e.Time, e.Body)
 	for r, err := range v.Scan(e.Subject, Subscriptions) {
 		if err != nil {
 			return nil, err
 		}
-		out = append(out, cluster.Delivery{To: record.Subject(r.Body), Body: body})
+		out = append(out, jobapi.Delivery{To: record.Subject(r.Body), Body: body})
 	}
 	a.mu.RLock()
 	for _, to := range a.by[areaOf(string(e.Subject))] {
-		out = append(out, cluster.Delivery{To: to, Body: body})
+		out = append(out, jobapi.Delivery{To: to, Body: body})
 	}
 	a.mu.RUnlock()
 	a.mu.Lock()
@@ -73,7 +75,7 @@ func (a *areas) match(v record.Reader, e cluster.Event) (out []cluster.Delivery,
 	return out, nil
 }
 
-func (a *areas) deliver(v record.Reader, to record.Subject, deliveries []cluster.Delivery, now time.Time) (m record.Mutation, err error) {
+func (a *areas) deliver(v record.Reader, to record.Subject, deliveries []jobapi.Delivery, now time.Time) (m record.Mutation, err error) {
 	for _, d := range deliveries {
 		m.Appends = append(m.Appends, record.Append{Key: record.Key{Subject: to, Table: Letters}, Body: d.Body})
 	}
@@ -89,8 +91,8 @@ func BenchmarkOutbox(b *testing.B) {
 		a := &areas{by: map[uint64][]record.Subject{}}
 		known = append(known, a)
 		c.Shards, c.CacheBytes = 3, 256<<20
-		c.Outbox = &cluster.Outbox{Match: a.match, Deliver: a.deliver}
-		c.Follow = map[record.Table]cluster.TableCache{Followed: a}
+		c.Outbox = &jobapi.Outbox{Match: a.match, Deliver: a.deliver}
+		c.Follow = map[record.Table]jobapi.TableCache{Followed: a}
 	})
 	fillOutbox(b, nodes[0])
 	before := cpuTime()
@@ -118,10 +120,10 @@ func BenchmarkOutbox(b *testing.B) {
 func fillOutbox(b *testing.B, n *cluster.Node) {
 	b.Helper()
 	fill := func(count int, key func(i int) record.Key, body func(i int) string) {
-		writes := map[cluster.ShardID][]record.Write{}
+		writes := map[base.ShardID][]record.Write{}
 		var filling sync.WaitGroup
 		workers := make(chan struct{}, 8)
-		flush := func(id cluster.ShardID, w []record.Write) {
+		flush := func(id base.ShardID, w []record.Write) {
 			workers <- struct{}{}
 			filling.Go(func() {
 				defer func() { <-workers }()
@@ -184,7 +186,7 @@ func deliveredLate(b *testing.B, n *cluster.Node) (late []float64) {
 	b.Helper()
 	for i := range *outboxOrgs {
 		mailbox := record.Subject(fmt.Sprint("mailbox/", i))
-		v, err := n.View(b.Context(), mailbox, cluster.Freshness{})
+		v, err := n.View(b.Context(), mailbox, base.Freshness{})
 		if err != nil {
 			b.Fatal(err)
 		}

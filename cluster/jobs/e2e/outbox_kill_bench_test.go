@@ -12,6 +12,7 @@ import (
 	"vertebra/cluster"
 	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
+	"vertebra/cluster/jobs/jobapi"
 	"vertebra/storage/record"
 )
 
@@ -24,7 +25,7 @@ const (
 )
 
 // selective matches each organisation to one event in a hundred.
-func selective(v record.Reader, e cluster.Event) (out []cluster.Delivery, err error) {
+func selective(v record.Reader, e jobapi.Event) (out []jobapi.Delivery, err error) {
 	var text string
 	var number int
 	if _, err := fmt.Sscanf(string(e.Body), "%s %d", &text, &number); err != nil {
@@ -32,9 +33,9 @@ func selective(v record.Reader, e cluster.Event) (out []cluster.Delivery, err er
 	}
 	line := fmt.Appendf(nil, "%s %s", string(e.Subject), text)
 	for o := number % killSelectivity; o < killOrganisations; o += killSelectivity {
-		out = append(out, cluster.Delivery{To: record.Subject(fmt.Sprint("org/", o)), Body: line})
+		out = append(out, jobapi.Delivery{To: record.Subject(fmt.Sprint("org/", o)), Body: line})
 	}
-	return append(out, cluster.Delivery{To: "own/" + e.Subject, Body: line}), nil
+	return append(out, jobapi.Delivery{To: "own/" + e.Subject, Body: line}), nil
 }
 
 // BenchmarkOutboxUnderKills updates patients while the nodes are killed and restarted in turn, and then checks every
@@ -46,7 +47,7 @@ func BenchmarkOutboxUnderKills(b *testing.B) {
 	var configs []cluster.Config
 	p := NewMail()
 	nodes := StartCluster(b, 3, func(c *cluster.Config) {
-		c.Outbox = &cluster.Outbox{Match: selective, Deliver: p.Deliver}
+		c.Outbox = &jobapi.Outbox{Match: selective, Deliver: p.Deliver}
 		c.Dir, c.Shards = filepath.Join(dir, c.NodeID), 3
 		configs = append(configs, *c)
 	})

@@ -14,6 +14,7 @@ import (
 	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/jobs"
+	"vertebra/cluster/jobs/jobapi"
 	"vertebra/cluster/requests"
 	"vertebra/cluster/shard"
 	"vertebra/storage/record"
@@ -43,14 +44,14 @@ func TestDeadLetterIsListedAndResent(t *testing.T) {
 		if dead, err := n.Jobs().DeadLetters(t.Context(), 10); err != nil || len(dead) != 0 {
 			t.Errorf("still dead: %+v, %v", dead, err)
 		}
-		if err := n.Jobs().Resend(t.Context(), dead0(n)); !errors.Is(err, cluster.ErrNoDeadLetter) {
+		if err := n.Jobs().Resend(t.Context(), dead0(n)); !errors.Is(err, jobapi.ErrNoDeadLetter) {
 			t.Errorf("sent again what there is not: %v", err)
 		}
 	})
 }
 
 func dead0(n *cluster.Node) string {
-	return jobs.DeadLetterID(1, record.Key{Subject: jobs.TargetKey(n.Table().Shards()[1].Claim(), "m1").Subject, Rest: "x"})
+	return jobapi.DeadLetterID(1, record.Key{Subject: jobs.TargetKey(n.Table().Shards()[1].Claim(), "m1").Subject, Rest: "x"})
 }
 
 // A delivery that fails for days becomes a dead letter, but later ones do not.
@@ -76,16 +77,16 @@ func TestFailingDeliveriesBecomeDeadLetters(t *testing.T) {
 // Deliveries to a nonexistent target are dead-lettered in batches, because its subscription may match every event.
 func TestMissingTargetIsDeadLetteredInBatches(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
-		const all = 3 * jobs.DeliveryCount
+		const all = 3 * jobapi.DeliveryCount
 		attempts := atomic.Int64{}
 		n, _ := StartMailNode(t, func(c *cluster.Config) {
-			c.Outbox.Deliver = func(record.Reader, record.Subject, []cluster.Delivery, time.Time) (record.Mutation, error) {
+			c.Outbox.Deliver = func(record.Reader, record.Subject, []jobapi.Delivery, time.Time) (record.Mutation, error) {
 				attempts.Add(1)
-				return record.Mutation{}, cluster.ErrNoneDeliverable
+				return record.Mutation{}, jobapi.ErrNoneDeliverable
 			}
 		})
 		key := jobs.TargetKey(n.Table().ShardOf("s").Claim(), "m1")
-		rests, waits := make([]string, all), make([]cluster.Delivery, all)
+		rests, waits := make([]string, all), make([]jobapi.Delivery, all)
 		for i := range all {
 			waits[i].Event.Index = uint64(i + 1)
 			rests[i] = jobs.QueueKeySuffix(waits[i].Event, 0)
@@ -106,17 +107,17 @@ func TestMissingTargetIsDeadLetteredInBatches(t *testing.T) {
 // Undeliverable messages are found by bisection, and the rest are still delivered in batches.
 func TestDeadLetterDoesNotSlowItsTarget(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
-		const all, each = 10 * jobs.DeliveryCount, 200
+		const all, each = 10 * jobapi.DeliveryCount, 200
 		attempts := atomic.Int64{}
 		n, p := StartMailNode(t, func(c *cluster.Config) {
 			deliver := c.Outbox.Deliver
-			c.Outbox.Deliver = func(v record.Reader, to record.Subject, deliveries []cluster.Delivery, now time.Time) (record.Mutation, error) {
+			c.Outbox.Deliver = func(v record.Reader, to record.Subject, deliveries []jobapi.Delivery, now time.Time) (record.Mutation, error) {
 				attempts.Add(1)
 				return deliver(v, to, deliveries, now)
 			}
 		})
 		key := jobs.TargetKey(n.Table().ShardOf("s").Claim(), "m1")
-		rests, waits, want := make([]string, all), make([]cluster.Delivery, all), []string{}
+		rests, waits, want := make([]string, all), make([]jobapi.Delivery, all), []string{}
 		for i := range all {
 			waits[i].Event.Index, waits[i].Body = uint64(i+1), fmt.Append(nil, "e", i)
 			rests[i] = jobs.QueueKeySuffix(waits[i].Event, 0)
@@ -136,7 +137,7 @@ func TestDeadLetterDoesNotSlowItsTarget(t *testing.T) {
 		if dead, err := n.Jobs().DeadLetters(t.Context(), all); err != nil || len(dead) != p.RejectedCount() {
 			t.Errorf("%d dead letters, %v", len(dead), err)
 		}
-		if most := int64(all/jobs.DeliveryCount + 30*p.RejectedCount()); attempts.Load() > most {
+		if most := int64(all/jobapi.DeliveryCount + 30*p.RejectedCount()); attempts.Load() > most {
 			t.Errorf("the target was asked %d times, want %d at most", attempts.Load(), most)
 		}
 	})
@@ -145,17 +146,17 @@ func TestDeadLetterDoesNotSlowItsTarget(t *testing.T) {
 // A delivery that is replayed while it is in flight stays queued, even if an outbox round is repeated.
 func TestReplayDuringDelivery(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
-		for _, failed := range []error{nil, cluster.ErrUndeliverable} {
+		for _, failed := range []error{nil, jobapi.ErrUndeliverable} {
 			n, _ := StartMailNode(t)
 			key := jobs.TargetKey(n.Table().ShardOf("s").Claim(), "m1")
 			fill := func(again bool) {
 				Update(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-					return jobs.EnqueueMutation(v, key, "m1", n.Now(), time.Hour, []string{"1", "2"}, []cluster.Delivery{{Resent: again}, {Resent: again}})
+					return jobs.EnqueueMutation(v, key, "m1", n.Now(), time.Hour, []string{"1", "2"}, []jobapi.Delivery{{Resent: again}, {Resent: again}})
 				})
 			}
 			look := func() (w jobs.QueueBatch) {
 				Update(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (_ record.Mutation, err error) {
-					w, err = jobs.ReadQueue(v, key, "m1", jobs.DeliveryCount)
+					w, err = jobs.ReadQueue(v, key, "m1", jobapi.DeliveryCount)
 					return record.Mutation{}, err
 				})
 				return w
@@ -182,13 +183,13 @@ func TestUnavailableShardCausesNoDeadLetters(t *testing.T) {
 		key := jobs.TargetKey(n.Table().ShardOf("s").Claim(), "m1")
 		long := n.Now().Add(-2 * jobs.MaxRetryAge)
 		Update(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-			return jobs.EnqueueMutation(v, key, "m1", long, 3*jobs.MaxRetryAge, []string{"first"}, []cluster.Delivery{{To: "m1"}})
+			return jobs.EnqueueMutation(v, key, "m1", long, 3*jobs.MaxRetryAge, []string{"first"}, []jobapi.Delivery{{To: "m1"}})
 		})
 		for failed, givesUp := range map[error]bool{
-			errors.New("closed"): true, base.Retry(cluster.ErrUnavailable, time.Second): false, base.Retry(cluster.ErrReadOnly, time.Second): false,
+			errors.New("closed"): true, base.Retry(base.ErrUnavailable, time.Second): false, base.Retry(base.ErrReadOnly, time.Second): false,
 		} {
 			Update(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
-				first, err := jobs.ReadQueue(v, key, "m1", jobs.DeliveryCount)
+				first, err := jobs.ReadQueue(v, key, "m1", jobapi.DeliveryCount)
 				if err == nil {
 					m, err = jobs.RecordAttempt(v, key, n.Now(), first, failed)
 				}
@@ -208,9 +209,9 @@ func TestStuckDeliveryBecomesDeadLetter(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		n, _ := StartMailNode(t, func(c *cluster.Config) {
 			deliver := c.Outbox.Deliver
-			c.Outbox.Deliver = func(v record.Reader, to record.Subject, deliveries []cluster.Delivery, now time.Time) (record.Mutation, error) {
-				if slices.ContainsFunc(deliveries, func(d cluster.Delivery) bool { return string(d.Body) == "s stuck" }) {
-					return record.Mutation{}, base.Retry(cluster.ErrOverloaded, time.Second)
+			c.Outbox.Deliver = func(v record.Reader, to record.Subject, deliveries []jobapi.Delivery, now time.Time) (record.Mutation, error) {
+				if slices.ContainsFunc(deliveries, func(d jobapi.Delivery) bool { return string(d.Body) == "s stuck" }) {
+					return record.Mutation{}, base.Retry(base.ErrOverloaded, time.Second)
 				}
 				return deliver(v, to, deliveries, now)
 			}
@@ -234,16 +235,16 @@ func TestOldestDeadLettersAreDropped(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		n, p := StartMailNode(t)
 		p.Reject("s bad")
-		queue := addDeadLetters(t, n, 0, jobs.MaxDeadLetters)
-		AdvanceClock(t, n, jobs.DeadLetterTime+time.Hour)
+		queue := addDeadLetters(t, n, 0, jobapi.MaxDeadLetters)
+		AdvanceClock(t, n, jobapi.DeadLetterTime+time.Hour)
 		Emit(t, n, "s", "bad", "m1")
-		var dead []cluster.DeadLetter
+		var dead []jobapi.DeadLetter
 		Until(t, "it is dead, too", func() (found bool) {
 			var err error
-			dead, err = n.Jobs().DeadLetters(t.Context(), 2*jobs.MaxDeadLetters)
+			dead, err = n.Jobs().DeadLetters(t.Context(), 2*jobapi.MaxDeadLetters)
 			return err == nil && dead[len(dead)-1].Reason != ""
 		})
-		if oldest := jobs.DeadLetterID(n.Table().ShardOf("s").ID, record.Key{Subject: queue, Rest: jobs.QueueKeySuffix(cluster.EventID{}, 1)}); len(dead) != jobs.MaxDeadLetters || dead[0].ID != oldest {
+		if oldest := jobapi.DeadLetterID(n.Table().ShardOf("s").ID, record.Key{Subject: queue, Rest: jobs.QueueKeySuffix(jobapi.EventID{}, 1)}); len(dead) != jobapi.MaxDeadLetters || dead[0].ID != oldest {
 			t.Errorf("%d dead letters, the oldest is %s and not %s", len(dead), dead[0].ID, oldest)
 		}
 	})
@@ -254,7 +255,7 @@ func addDeadLetters(t *testing.T, n *cluster.Node, from, to int) (queue record.S
 	queue = jobs.TargetKey(n.Table().ShardOf("s").Claim(), "m1").Subject
 	Update(t, n, queue, record.RequestID{}, func(record.Reader) (m record.Mutation, err error) {
 		for i := from; i < to; i++ {
-			key := record.Key{Subject: queue, Table: record.DeadLetters, Rest: jobs.QueueKeySuffix(cluster.EventID{}, i)}
+			key := record.Key{Subject: queue, Table: record.DeadLetters, Rest: jobs.QueueKeySuffix(jobapi.EventID{}, i)}
 			m.Writes = append(m.Writes, record.Write{Key: key, Version: 1, Body: []byte(`{"to":"m1"}`)})
 		}
 		return m, nil
@@ -266,12 +267,12 @@ func addDeadLetters(t *testing.T, n *cluster.Node, from, to int) (queue record.S
 func TestOldestDeadLetterCanFailAgain(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		n, _ := StartMailNode(t)
-		queue := addDeadLetters(t, n, 0, jobs.MaxDeadLetters)
-		again := jobs.QueueBatch{Keys: []record.Key{{Subject: queue, Table: record.OutboxQueue, Rest: jobs.QueueKeySuffix(cluster.EventID{}, 0)}}, Deliveries: make([]jobs.QueuedDelivery, 1)}
+		queue := addDeadLetters(t, n, 0, jobapi.MaxDeadLetters)
+		again := jobs.QueueBatch{Keys: []record.Key{{Subject: queue, Table: record.OutboxQueue, Rest: jobs.QueueKeySuffix(jobapi.EventID{}, 0)}}, Deliveries: make([]jobapi.QueuedDelivery, 1)}
 		Update(t, n, queue, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-			return jobs.ToDeadLetters(v, queue, again, cluster.ErrUndeliverable, n.Now())
+			return jobs.ToDeadLetters(v, queue, again, jobapi.ErrUndeliverable, n.Now())
 		})
-		if dead, err := n.Jobs().DeadLetters(t.Context(), 2*jobs.MaxDeadLetters); err != nil || len(dead) != jobs.MaxDeadLetters || dead[0].Reason == "" {
+		if dead, err := n.Jobs().DeadLetters(t.Context(), 2*jobapi.MaxDeadLetters); err != nil || len(dead) != jobapi.MaxDeadLetters || dead[0].Reason == "" {
 			t.Errorf("%d dead letters, %v", len(dead), err)
 		}
 	})
@@ -286,9 +287,9 @@ func TestDeadLettersAreTrimmedInBatches(t *testing.T) {
 		for from := 0; from < all; from += each {
 			queue = addDeadLetters(t, n, from, from+each)
 		}
-		next := jobs.QueueBatch{Keys: []record.Key{{Subject: queue, Table: record.OutboxQueue, Rest: jobs.QueueKeySuffix(cluster.EventID{Index: 1}, 0)}}, Deliveries: make([]jobs.QueuedDelivery, 1)}
+		next := jobs.QueueBatch{Keys: []record.Key{{Subject: queue, Table: record.OutboxQueue, Rest: jobs.QueueKeySuffix(jobapi.EventID{Index: 1}, 0)}}, Deliveries: make([]jobapi.QueuedDelivery, 1)}
 		Update(t, n, queue, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-			return jobs.ToDeadLetters(v, queue, next, cluster.ErrUndeliverable, n.Now().Add(2*jobs.DeadLetterTime))
+			return jobs.ToDeadLetters(v, queue, next, jobapi.ErrUndeliverable, n.Now().Add(2*jobapi.DeadLetterTime))
 		})
 		if dead, err := n.Jobs().DeadLetters(t.Context(), 2*all); err != nil || len(dead) >= all {
 			t.Errorf("%d dead letters, %v", len(dead), err)
@@ -331,7 +332,7 @@ func TestReplayCoversRetainedEvents(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			for e, err := range jobs.EventsAfter(v, s.ID, cluster.EventID{}) {
+			for e, err := range jobs.EventsAfter(v, s.ID, jobapi.EventID{}) {
 				if err != nil || bytes.HasPrefix(e.Body, []byte("old")) {
 					t.Errorf("shard %d keeps %q, %v", s.ID, e.Body, err)
 				}
@@ -356,7 +357,7 @@ func TestLongReplayRunsInBatches(t *testing.T) {
 		clock := fastClock{by: &atomic.Int64{}}
 		n, _ := StartMailNode(t, func(c *cluster.Config) {
 			match := c.Outbox.Match
-			c.Clock, c.Outbox.Match = clock, func(v record.Reader, e cluster.Event) ([]cluster.Delivery, error) {
+			c.Clock, c.Outbox.Match = clock, func(v record.Reader, e jobapi.Event) ([]jobapi.Delivery, error) {
 				clock.by.Add(int64(2 * jobs.ReplayTime / jobs.OutboxEvents))
 				return match(v, e)
 			}
@@ -370,7 +371,7 @@ func TestLongReplayRunsInBatches(t *testing.T) {
 		})
 		AwaitDelivered(t, n)
 		replayed, parts := 0, 0
-		for behind := (&cluster.EventID{}); behind != nil; parts++ {
+		for behind := (&jobapi.EventID{}); behind != nil; parts++ {
 			some, next, err := n.Jobs().ReplayPart(t.Context(), "m1", time.Unix(0, 0), *behind)
 			if err != nil {
 				t.Fatal(err)
@@ -419,13 +420,13 @@ func TestStaleTransactionKeepsRecreatedQueue(t *testing.T) {
 		key := jobs.TargetKey(s.Claim(), "m1")
 		fill := func(rest string) {
 			Update(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-				return jobs.EnqueueMutation(v, key, "m1", n.Now(), time.Hour, []string{rest}, []cluster.Delivery{{To: "m1"}})
+				return jobs.EnqueueMutation(v, key, "m1", n.Now(), time.Hour, []string{rest}, []jobapi.Delivery{{To: "m1"}})
 			})
 		}
 		fill("first")
 		var emptying record.Mutation
 		Update(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (_ record.Mutation, err error) {
-			first, err := jobs.ReadQueue(v, key, "m1", jobs.DeliveryCount)
+			first, err := jobs.ReadQueue(v, key, "m1", jobapi.DeliveryCount)
 			if err == nil {
 				emptying, err = jobs.RecordAttempt(v, key, n.Now(), first, nil)
 			}
@@ -444,9 +445,9 @@ func TestStaleTransactionKeepsRecreatedQueue(t *testing.T) {
 // Queued and resent deliveries are rechecked against records in any shard. Only the withheld ones are dropped.
 func TestQueuedDeliveriesAreRechecked(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
-		people, of := []record.Subject{"s", "s1", "s2", "s3"}, func(d cluster.Delivery) record.Subject { return record.Subject(strings.Fields(string(d.Body))[1]) }
+		people, of := []record.Subject{"s", "s1", "s2", "s3"}, func(d jobapi.Delivery) record.Subject { return record.Subject(strings.Fields(string(d.Body))[1]) }
 		n, p := StartMailNode(t, func(c *cluster.Config) {
-			c.Outbox.Withheld = func(d cluster.Delivery, get func(record.Key) (record.Record, error)) (bool, error) {
+			c.Outbox.Withheld = func(d jobapi.Delivery, get func(record.Key) (record.Record, error)) (bool, error) {
 				found, err := get(record.Key{Subject: of(d), Table: Followed})
 				return string(found.Body) == "hidden", err
 			}
@@ -483,7 +484,7 @@ func TestLateDeliveriesAreRechecked(t *testing.T) {
 		matching, match := make(chan struct{}, 1), make(chan struct{})
 		n, _ := StartMailNode(t, func(c *cluster.Config) {
 			first := c.Outbox.Match
-			c.Outbox.Match = func(v record.Reader, e cluster.Event) ([]cluster.Delivery, error) {
+			c.Outbox.Match = func(v record.Reader, e jobapi.Event) ([]jobapi.Delivery, error) {
 				matching <- struct{}{}
 				select {
 				case <-match:
@@ -491,7 +492,7 @@ func TestLateDeliveriesAreRechecked(t *testing.T) {
 				}
 				return first(v, e)
 			}
-			c.Outbox.Withheld = func(d cluster.Delivery, _ func(record.Key) (record.Record, error)) (bool, error) {
+			c.Outbox.Withheld = func(d jobapi.Delivery, _ func(record.Key) (record.Record, error)) (bool, error) {
 				return strings.Contains(string(d.Body), "hidden"), nil
 			}
 		})
@@ -513,14 +514,14 @@ func TestCrossShardDeliveriesAreChecked(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		n, _ := StartMailNode(t, func(c *cluster.Config) {
 			match := c.Outbox.Match
-			c.Outbox.Match = func(v record.Reader, e cluster.Event) ([]cluster.Delivery, error) {
+			c.Outbox.Match = func(v record.Reader, e jobapi.Event) ([]jobapi.Delivery, error) {
 				made, err := match(v, e)
 				for i := range made {
 					made[i].NeedsCheck = strings.Contains(string(made[i].Body), "merged")
 				}
 				return made, err
 			}
-			c.Outbox.Withheld = func(cluster.Delivery, func(record.Key) (record.Record, error)) (bool, error) { return true, nil }
+			c.Outbox.Withheld = func(jobapi.Delivery, func(record.Key) (record.Record, error)) (bool, error) { return true, nil }
 		})
 		for _, text := range []string{"plain", "merged"} {
 			Emit(t, n, "s", text, "m1")

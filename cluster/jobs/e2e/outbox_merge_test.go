@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"vertebra/cluster"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/jobs"
+	"vertebra/cluster/jobs/jobapi"
 	"vertebra/storage/record"
 )
 
@@ -17,7 +17,7 @@ func TestDeadLettersAreListedWhileShardsChange(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		nodes := StartCluster(t, 3, TwoShards, NewMail().Configure)
 		for _, s := range nodes[0].Table().Shards()[1:] {
-			key := record.Key{Subject: jobs.TargetKey(s.Claim(), "m1").Subject, Table: record.DeadLetters, Rest: jobs.QueueKeySuffix(cluster.EventID{}, 0)}
+			key := record.Key{Subject: jobs.TargetKey(s.Claim(), "m1").Subject, Table: record.DeadLetters, Rest: jobs.QueueKeySuffix(jobapi.EventID{}, 0)}
 			Update(t, nodes[0], key.Subject, record.RequestID{}, func(record.Reader) (record.Mutation, error) {
 				return record.Mutation{Writes: []record.Write{{Key: key, Version: 1, Body: []byte(`{"to":"m1"}`)}}}, nil
 			})

@@ -13,8 +13,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/jobs"
+	"vertebra/cluster/jobs/jobapi"
 	"vertebra/cluster/shard"
 	"vertebra/storage/record"
 )
@@ -50,7 +52,7 @@ func TestDeliveriesBypassSubjectQueue(t *testing.T) {
 		s := n.Table().ShardOf("s")
 		cursor := record.Key{Subject: s.Claim().InternalSubject("cursor"), Table: record.OutboxCursors}
 		Until(t, "the cursor's record has moved", func() bool { // otherwise it would block the second round
-			v, err := n.View(t.Context(), cursor.Subject, cluster.Freshness{})
+			v, err := n.View(t.Context(), cursor.Subject, base.Freshness{})
 			if err != nil {
 				return false
 			}
@@ -78,7 +80,7 @@ func TestCursorUpdatesAreBatched(t *testing.T) {
 		n, _ := StartMailNode(t)
 		cursor := record.Key{Subject: n.Table().ShardOf("s").Claim().InternalSubject("cursor"), Table: record.OutboxCursors}
 		moves := func() uint64 {
-			v, err := n.View(t.Context(), cursor.Subject, cluster.Freshness{})
+			v, err := n.View(t.Context(), cursor.Subject, base.Freshness{})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -186,10 +188,10 @@ func TestLaggingNodeKeepsQueuedDeliveries(t *testing.T) {
 			p := NewMail()
 			p.Configure(c)
 			c.Follow[Followed], c.Shards = lagging{p, t}, 4
-			c.Outbox.Deliver = func(v record.Reader, to record.Subject, deliveries []cluster.Delivery, now time.Time) (record.Mutation, error) {
+			c.Outbox.Deliver = func(v record.Reader, to record.Subject, deliveries []jobapi.Delivery, now time.Time) (record.Mutation, error) {
 				_, known := p.Cached()[record.ControlPrefix+string(to)]
 				if !known {
-					return record.Mutation{}, cluster.ErrUndeliverable
+					return record.Mutation{}, jobapi.ErrUndeliverable
 				}
 				return p.Deliver(v, to, deliveries, now)
 			}
@@ -199,14 +201,14 @@ func TestLaggingNodeKeepsQueuedDeliveries(t *testing.T) {
 			from := n.Table().Shards()[1]
 			key := jobs.TargetKey(from.Claim(), mailbox)
 			Update(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-				waits := []cluster.Delivery{{To: mailbox, Event: cluster.EventID{Shard: from.ID, Index: 1, Ordinal: 0}, Body: []byte("hello")}}
+				waits := []jobapi.Delivery{{To: mailbox, Event: jobapi.EventID{Shard: from.ID, Index: 1, Ordinal: 0}, Body: []byte("hello")}}
 				return jobs.EnqueueMutation(v, key, string(mailbox), n.Now(), time.Hour, []string{"1"}, waits)
 			})
 			registry := record.Key{Subject: record.ControlPrefix + mailbox, Table: Followed}
 			Update(t, nodes[0], registry.Subject, record.RequestID{}, func(record.Reader) (record.Mutation, error) {
 				return record.Mutation{Writes: []record.Write{{Key: registry, Version: 1, Body: []byte(mailbox)}}}, nil
 			})
-			v, err := n.View(t.Context(), key.Subject, cluster.Freshness{})
+			v, err := n.View(t.Context(), key.Subject, base.Freshness{})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -259,14 +261,14 @@ func TestLargeFanOutDoesNotBlockOthers(t *testing.T) {
 			p.SetClosed("m1", closed)
 			text := strings.Repeat("x", 30_000)
 			Emit(t, n, "s", text, slices.Repeat([]string{"m1"}, 45)...)
-			Emit(t, n, "s", "small", slices.Repeat([]string{"m1"}, 3*jobs.DeliveryCount)...)
+			Emit(t, n, "s", "small", slices.Repeat([]string{"m1"}, 3*jobapi.DeliveryCount)...)
 			Emit(t, n, "s", "last", "m1", "m2")
 			AwaitDelivered(t, n)
 			if lines := Inbox(t, n, "m2"); !slices.Equal(lines, []string{"s last"}) {
 				t.Errorf("m2 has %q", lines)
 			}
 			p.SetClosed("m1", false)
-			want := slices.Concat(slices.Repeat([]string{"s " + text}, 45), slices.Repeat([]string{"s small"}, 3*jobs.DeliveryCount), []string{"s last"})
+			want := slices.Concat(slices.Repeat([]string{"s " + text}, 45), slices.Repeat([]string{"s small"}, 3*jobapi.DeliveryCount), []string{"s last"})
 			Until(t, "all there", func() bool { return len(Inbox(t, n, "m1")) >= len(want) })
 			if lines := Inbox(t, n, "m1"); !slices.Equal(lines, want) {
 				t.Errorf("m1 has %d, want %d, or in another order", len(lines), len(want))
@@ -289,16 +291,16 @@ func TestDeliveriesToSlowTargetAreQueued(t *testing.T) {
 		clock := &forwardClock{}
 		n, _ := StartMailNode(t, func(c *cluster.Config) {
 			deliver := c.Outbox.Deliver
-			c.Clock, c.Outbox.Deliver = clock, func(v record.Reader, to record.Subject, deliveries []cluster.Delivery, now time.Time) (record.Mutation, error) {
+			c.Clock, c.Outbox.Deliver = clock, func(v record.Reader, to record.Subject, deliveries []jobapi.Delivery, now time.Time) (record.Mutation, error) {
 				clock.ahead.Add(int64(jobs.DeliveryTimeout))
 				return deliver(v, to, deliveries, now)
 			}
 		})
-		Emit(t, n, "s", "e", slices.Repeat([]string{"m1"}, 3*jobs.DeliveryCount)...)
-		Until(t, "all there", func() bool { return len(Inbox(t, n, "m1")) == 3*jobs.DeliveryCount })
+		Emit(t, n, "s", "e", slices.Repeat([]string{"m1"}, 3*jobapi.DeliveryCount)...)
+		Until(t, "all there", func() bool { return len(Inbox(t, n, "m1")) == 3*jobapi.DeliveryCount })
 		registry := prometheus.NewRegistry()
 		registry.MustRegister(n.Jobs().Outbox.Queued)
-		if seen, err := registry.Gather(); err != nil || seen[0].GetMetric()[0].GetCounter().GetValue() != 2*jobs.DeliveryCount {
+		if seen, err := registry.Gather(); err != nil || seen[0].GetMetric()[0].GetCounter().GetValue() != 2*jobapi.DeliveryCount {
 			t.Errorf("queued: %v, %v", seen, err)
 		}
 	})
@@ -329,7 +331,7 @@ func TestEveryNodeListsTheRecentEventsOfASubject(t *testing.T) {
 		emitOnce(t, nodes[0], "s", "a")
 		emitOnce(t, nodes[0], "other", "b")
 		for i, n := range nodes {
-			var recent []cluster.RecentEvent
+			var recent []jobapi.RecentEvent
 			RetryUntilLeader(t, func() (err error) {
 				recent, err = n.Jobs().RecentEvents(t.Context(), "s")
 				return err
@@ -443,7 +445,7 @@ func TestWipeRemovesADeliveryInProgress(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		n, _ := StartMailNode(t, func(c *cluster.Config) {
 			match := c.Outbox.Match
-			c.Outbox.Match = func(v record.Reader, e cluster.Event) ([]cluster.Delivery, error) {
+			c.Outbox.Match = func(v record.Reader, e jobapi.Event) ([]jobapi.Delivery, error) {
 				deliveries, err := match(v, e)
 				Pause(t, time.Second)
 				return deliveries, err

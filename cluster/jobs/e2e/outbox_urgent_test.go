@@ -10,7 +10,7 @@ import (
 
 	"vertebra/cluster"
 	. "vertebra/cluster/clustertest"
-	"vertebra/cluster/jobs"
+	"vertebra/cluster/jobs/jobapi"
 	"vertebra/storage/record"
 )
 
@@ -21,19 +21,19 @@ func TestUrgentEventOvertakesFanOut(t *testing.T) {
 		n, _ := StartMailNode(t, OneShard, func(c *cluster.Config) {
 			match, deliver := c.Outbox.Match, c.Outbox.Deliver
 			c.Outbox.Urgent = func(e record.Event) bool { return strings.HasPrefix(string(e.Body), "result") }
-			c.Outbox.Match = func(v record.Reader, e cluster.Event) ([]cluster.Delivery, error) {
+			c.Outbox.Match = func(v record.Reader, e jobapi.Event) ([]jobapi.Delivery, error) {
 				<-start
 				all, err := match(v, e)
 				for i := 0; i < 70 && e.Subject == "other"; i++ { // enough to fill a round
-					all = append(all, cluster.Delivery{To: "crowd", Body: make([]byte, 64<<10)})
+					all = append(all, jobapi.Delivery{To: "crowd", Body: make([]byte, 64<<10)})
 				}
 				return all, err
 			}
 			var seen sync.Map
 			c.Outbox.Deliver = func(
-				v record.Reader, to record.Subject, all []cluster.Delivery, now time.Time,
+				v record.Reader, to record.Subject, all []jobapi.Delivery, now time.Time,
 			) (record.Mutation, error) {
-				return deliver(v, to, slices.DeleteFunc(slices.Clone(all), func(d cluster.Delivery) bool {
+				return deliver(v, to, slices.DeleteFunc(slices.Clone(all), func(d jobapi.Delivery) bool {
 					_, repeated := seen.LoadOrStore(string(d.Body), true)
 					return repeated
 				}), now)
@@ -57,10 +57,10 @@ func TestRecentDeadLettersAreAllKept(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		n, p := StartMailNode(t)
 		p.Reject("s bad")
-		addDeadLetters(t, n, 0, jobs.MaxDeadLetters)
+		addDeadLetters(t, n, 0, jobapi.MaxDeadLetters)
 		Emit(t, n, "s", "bad", "m1")
 		Until(t, "the status counts them", func() bool {
-			return strings.Contains(fmt.Sprint(n.Jobs().Backlogs.DeliveryNotes()), fmt.Sprint(jobs.MaxDeadLetters+1))
+			return strings.Contains(fmt.Sprint(n.Jobs().Backlogs.DeliveryNotes()), fmt.Sprint(jobapi.MaxDeadLetters+1))
 		})
 	})
 }

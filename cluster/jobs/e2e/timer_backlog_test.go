@@ -14,7 +14,9 @@ import (
 
 	"vertebra/cluster"
 	"vertebra/cluster/background"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
+	"vertebra/cluster/jobs/jobapi"
 	"vertebra/cluster/placement"
 	"vertebra/storage/record"
 )
@@ -22,7 +24,7 @@ import (
 // writeTimers writes count records of a table, each with a subject of its own, that are all due at one time.
 func writeTimers(t testing.TB, n *cluster.Node, table record.Table, count int, due time.Time) {
 	t.Helper()
-	byShard := map[cluster.ShardID][]record.Write{}
+	byShard := map[base.ShardID][]record.Write{}
 	for i := range count {
 		key := record.Key{Subject: record.Subject(fmt.Sprint(table, "/", i)), Table: table}
 		id := n.Table().ShardOf(key.Subject).ID
@@ -74,22 +76,22 @@ func TestExpensiveJobsDoNotStarveOtherWork(t *testing.T) {
 				<-cores
 			}
 			var done [256]atomic.Int64
-			timer := func(d time.Duration) cluster.TimerFunc {
+			timer := func(d time.Duration) jobapi.TimerFunc {
 				return func(r record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
 					compute(d)
 					done[key.Table].Add(1)
 					return forget(r, key, now)
 				}
 			}
-			task := func(work func()) cluster.TimerTask {
-				return func(record.Reader, record.Key, time.Time) (cluster.Job, error) {
-					return func(context.Context) cluster.TimerFunc { work(); return timer(0) }, nil
+			task := func(work func()) jobapi.TimerTask {
+				return func(record.Reader, record.Key, time.Time) (jobapi.Job, error) {
+					return func(context.Context) jobapi.TimerFunc { work(); return timer(0) }, nil
 				}
 			}
 			n := alarmNode(t, func(c *cluster.Config) {
 				c.Cores, c.Shards = cap(cores), 3
-				c.Timers = map[record.Table]cluster.TimerFunc{expensiveTimers: timer(1000 * cost), cheapTimers: timer(cost)}
-				c.Tasks = map[record.Table]cluster.TimerTask{
+				c.Timers = map[record.Table]jobapi.TimerFunc{expensiveTimers: timer(1000 * cost), cheapTimers: timer(cost)}
+				c.Tasks = map[record.Table]jobapi.TimerTask{
 					expensiveJobs: task(func() { compute(1000 * cost) }),
 					cheapJobs:     task(func() { compute(cost) }),
 					networkJobs:   task(func() { Pause(t, time.Second) }),
@@ -138,9 +140,9 @@ func TestBackdatedTimersCauseNoRescan(t *testing.T) {
 		var handled, done atomic.Int64
 		n := alarmNode(t, func(c *cluster.Config) {
 			c.Shards = 1
-			c.TaskKind = func(record.Key) cluster.TaskKind { handled.Add(1); return cluster.TaskKind{} }
-			c.Tasks = map[record.Table]cluster.TimerTask{calls: func(record.Reader, record.Key, time.Time) (cluster.Job, error) {
-				return func(context.Context) cluster.TimerFunc { Pause(t, 100*time.Millisecond); done.Add(1); return forget }, nil
+			c.TaskKind = func(record.Key) jobapi.TaskKind { handled.Add(1); return jobapi.TaskKind{} }
+			c.Tasks = map[record.Table]jobapi.TimerTask{calls: func(record.Reader, record.Key, time.Time) (jobapi.Job, error) {
+				return func(context.Context) jobapi.TimerFunc { Pause(t, 100*time.Millisecond); done.Add(1); return forget }, nil
 			}}
 		})
 		writeTimers(t, n, calls, backlog, n.Now())

@@ -14,7 +14,9 @@ import (
 	"time"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
+	"vertebra/cluster/jobs/jobapi"
 	"vertebra/storage/record"
 )
 
@@ -62,10 +64,10 @@ func (f *firings) take() []time.Duration {
 func fillTimers(b *testing.B, n *cluster.Node, name string, count int, due func(i int) time.Time) {
 	b.Helper()
 	const each = 500
-	subjects := map[cluster.ShardID][]int{}
+	subjects := map[base.ShardID][]int{}
 	var filling sync.WaitGroup
 	workers := make(chan struct{}, 16)
-	flush := func(id cluster.ShardID, numbers []int) {
+	flush := func(id base.ShardID, numbers []int) {
 		workers <- struct{}{}
 		filling.Go(func() {
 			defer func() { <-workers }()
@@ -123,7 +125,7 @@ func BenchmarkTimers(b *testing.B) {
 	var f firings
 	config := NodeConfig(dir)
 	config.Shards, config.CacheBytes, config.MemTableBytes = benchShards, 256<<20, 64<<20
-	config.Timers = map[record.Table]cluster.TimerFunc{Alarms: f.rule}
+	config.Timers = map[record.Table]jobapi.TimerFunc{Alarms: f.rule}
 	n := StartNode(b, config)
 	began, year := time.Now(), time.Now().Add(365*24*time.Hour)
 	if last := record.Subject(fmt.Sprintf("h%09d", *timersHeld-1)); len(alarmBody(b, n, last)) == 0 {
@@ -152,7 +154,7 @@ func BenchmarkMidnight(b *testing.B) {
 	otherFired := make(chan struct{}, 1)
 	config := NodeConfig(b.TempDir())
 	config.Shards, config.CacheBytes, config.MemTableBytes = 6, 256<<20, 64<<20
-	config.Timers = map[record.Table]cluster.TimerFunc{
+	config.Timers = map[record.Table]jobapi.TimerFunc{
 		calls: func(r record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
 			fired.Add(1)
 			return forget(r, key, now)
@@ -180,7 +182,7 @@ func BenchmarkMidnight(b *testing.B) {
 		<-otherFired
 		others = append(others, time.Since(sent))
 	}
-	if err := <-advanced; err != nil && !errors.Is(err, cluster.ErrTimersLeft) {
+	if err := <-advanced; err != nil && !errors.Is(err, jobapi.ErrTimersLeft) {
 		b.Fatal(err)
 	}
 	b.ReportMetric(float64((cpuTime()-before).Microseconds())/float64(*timersHeld), "cpu-µs/timer")
@@ -195,7 +197,7 @@ func BenchmarkMidnight(b *testing.B) {
 // alarmBody returns the body of a stored alarm. It is used to detect a directory that is already filled.
 func alarmBody(b *testing.B, n *cluster.Node, subject record.Subject) []byte {
 	b.Helper()
-	v, err := n.View(b.Context(), subject, cluster.Freshness{})
+	v, err := n.View(b.Context(), subject, base.Freshness{})
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/storage/record"
 )
@@ -87,7 +88,7 @@ func startAgain(b *testing.B, config cluster.Config, at *cluster.Node) *cluster.
 // fillAlarms creates one-shot alarms in batches.
 func fillAlarms(b *testing.B, n *cluster.Node, count int, due func(i int) time.Time) {
 	b.Helper()
-	byShard := map[cluster.ShardID][]record.Write{}
+	byShard := map[base.ShardID][]record.Write{}
 	var filling sync.WaitGroup
 	for i := range count {
 		key := AlarmKey(record.Subject(fmt.Sprintf("k%09d", i)), "a")

@@ -12,7 +12,9 @@ import (
 	"pgregory.net/rapid"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
+	"vertebra/cluster/jobs/jobapi"
 	"vertebra/cluster/shard"
 	"vertebra/lab/property"
 	"vertebra/storage"
@@ -96,7 +98,7 @@ func TestTimersMatchModel(t *testing.T) {
 		defer os.RemoveAll(dir)
 		config := NodeConfig(dir)
 		config.FS = storage.NewMemFS() // syncs would dominate the startup time
-		config.Shards, config.Clock, config.Timers = 1, stillClock{}, map[record.Table]cluster.TimerFunc{chimes: chime}
+		config.Shards, config.Clock, config.Timers = 1, stillClock{}, map[record.Table]jobapi.TimerFunc{chimes: chime}
 		w := &chimeWorld{T: t, config: config, model: chimeModel{
 			version: map[record.Key]uint64{}, steps: map[record.Key][]string{}, log: map[record.Subject][]string{},
 		}}
@@ -185,7 +187,7 @@ func (w *chimeWorld) advance() {
 func (w *chimeWorld) compare() {
 	w.must(w.node.RunTimers(w.Context()))
 	for _, subject := range []record.Subject{"s1", "s2", "s3"} {
-		v, err := w.node.View(w.Context(), subject, cluster.Freshness{})
+		v, err := w.node.View(w.Context(), subject, base.Freshness{})
 		w.must(err)
 		var got []string
 		for r, err := range v.Scan(subject, AlarmLog) {

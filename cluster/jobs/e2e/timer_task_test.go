@@ -8,8 +8,10 @@ import (
 	"time"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/jobs"
+	"vertebra/cluster/jobs/jobapi"
 	"vertebra/consensus/pacing"
 	"vertebra/storage/record"
 )
@@ -35,9 +37,9 @@ func TestJobsOfOneRecordRunSerially(t *testing.T) {
 		var begun atomic.Int64
 		first := make(chan struct{})
 		n := alarmNode(t, func(c *cluster.Config) {
-			c.Tasks = map[record.Table]cluster.TimerTask{calls: func(record.Reader, record.Key, time.Time) (cluster.Job, error) {
+			c.Tasks = map[record.Table]jobapi.TimerTask{calls: func(record.Reader, record.Key, time.Time) (jobapi.Job, error) {
 				nth := begun.Add(1)
-				return func(context.Context) cluster.TimerFunc {
+				return func(context.Context) jobapi.TimerFunc {
 					if nth == 1 {
 						<-first
 					}
@@ -59,7 +61,7 @@ func TestJobsOfOneRecordRunSerially(t *testing.T) {
 		}
 		close(first)
 		Until(t, "what came due meanwhile is done", func() bool {
-			v, err := n.View(t.Context(), "s", cluster.Freshness{})
+			v, err := n.View(t.Context(), "s", base.Freshness{})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -79,8 +81,8 @@ func TestAdvanceClockWaitsForRunningJob(t *testing.T) {
 		RunSimulated(t, length.String(), func(t *testing.T) {
 			var begun, ended atomic.Bool
 			n := alarmNode(t, func(c *cluster.Config) {
-				c.Tasks = map[record.Table]cluster.TimerTask{calls: func(record.Reader, record.Key, time.Time) (cluster.Job, error) {
-					return func(ctx context.Context) cluster.TimerFunc {
+				c.Tasks = map[record.Table]jobapi.TimerTask{calls: func(record.Reader, record.Key, time.Time) (jobapi.Job, error) {
+					return func(ctx context.Context) jobapi.TimerFunc {
 						begun.Store(true)
 						ended.Store(pacing.Sleep(ctx, length))
 						return forget
@@ -120,7 +122,7 @@ func TestCloseWithUncollectedTasks(t *testing.T) {
 		release := make(chan struct{})
 		config := NodeConfig(t.TempDir())
 		config.Shards = 1
-		config.Tasks = map[record.Table]cluster.TimerTask{calls: func(record.Reader, record.Key, time.Time) (cluster.Job, error) {
+		config.Tasks = map[record.Table]jobapi.TimerTask{calls: func(record.Reader, record.Key, time.Time) (jobapi.Job, error) {
 			nth := begun.Add(1)
 			for ended.Load() < nth-1 { // wait for a free task slot
 				Pause(t, time.Millisecond)
@@ -128,7 +130,7 @@ func TestCloseWithUncollectedTasks(t *testing.T) {
 			if nth == jobs {
 				<-release
 			}
-			return func(context.Context) cluster.TimerFunc {
+			return func(context.Context) jobapi.TimerFunc {
 				ended.Add(1)
 				return forget
 			}, nil

@@ -12,8 +12,10 @@ import (
 	"time"
 
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/jobs"
+	"vertebra/cluster/jobs/jobapi"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
@@ -156,7 +158,7 @@ func TestFailingTimerDoesNotBlockOthers(t *testing.T) {
 			healthy = true
 			mu.Unlock()
 			AdvanceClock(t, n, time.Hour)
-			v, err := n.View(t.Context(), "s", cluster.Freshness{})
+			v, err := n.View(t.Context(), "s", base.Freshness{})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -197,9 +199,9 @@ func TestTaskResultIsStoredOnce(t *testing.T) {
 		var mu sync.Mutex
 		done := map[string]int{}
 		n := alarmNode(t, func(c *cluster.Config) {
-			c.Tasks = map[record.Table]cluster.TimerTask{calls: func(v record.Reader, key record.Key, now time.Time) (cluster.Job, error) {
+			c.Tasks = map[record.Table]jobapi.TimerTask{calls: func(v record.Reader, key record.Key, now time.Time) (jobapi.Job, error) {
 				old, _, err := v.Get(key)
-				return func(ctx context.Context) cluster.TimerFunc {
+				return func(ctx context.Context) jobapi.TimerFunc {
 					mu.Lock()
 					done[key.Rest]++
 					mu.Unlock()
@@ -245,15 +247,15 @@ func TestJobKindsDoNotBlockEachOther(t *testing.T) {
 		}
 		stuck := make(chan struct{})
 		defer close(stuck)
-		task := func(_ record.Reader, key record.Key, _ time.Time) (cluster.Job, error) {
+		task := func(_ record.Reader, key record.Key, _ time.Time) (jobapi.Job, error) {
 			kind, _, _ := strings.Cut(key.Rest, "/")
 			if kind == "later" && count(kind) == 0 {
 				mu.Lock()
 				defer mu.Unlock()
 				begun[kind]++
-				return nil, cluster.ErrLater
+				return nil, jobapi.ErrLater
 			}
-			return func(ctx context.Context) cluster.TimerFunc {
+			return func(ctx context.Context) jobapi.TimerFunc {
 				mu.Lock()
 				begun[kind]++
 				mu.Unlock()
@@ -268,12 +270,12 @@ func TestJobKindsDoNotBlockEachOther(t *testing.T) {
 		}
 		n := alarmNode(t, func(c *cluster.Config) {
 			c.Shards = 1
-			c.Tasks = map[record.Table]cluster.TimerTask{calls: task, others: task}
-			c.TaskKind = func(key record.Key) cluster.TaskKind {
+			c.Tasks = map[record.Table]jobapi.TimerTask{calls: task, others: task}
+			c.TaskKind = func(key record.Key) jobapi.TaskKind {
 				if strings.HasPrefix(key.Rest, "slow") {
-					return cluster.TaskKind{Name: "slow", MaxConcurrent: 5}
+					return jobapi.TaskKind{Name: "slow", MaxConcurrent: 5}
 				}
-				return cluster.TaskKind{}
+				return jobapi.TaskKind{}
 			}
 		})
 		write := func(table record.Table, rest string) {
@@ -298,9 +300,9 @@ func TestAdvanceClockWaitsForTasks(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		var done atomic.Int64
 		n := alarmNode(t, func(c *cluster.Config) {
-			c.Tasks = map[record.Table]cluster.TimerTask{calls: func(v record.Reader, key record.Key, now time.Time) (cluster.Job, error) {
+			c.Tasks = map[record.Table]jobapi.TimerTask{calls: func(v record.Reader, key record.Key, now time.Time) (jobapi.Job, error) {
 				old, _, err := v.Get(key)
-				return func(ctx context.Context) cluster.TimerFunc {
+				return func(ctx context.Context) jobapi.TimerFunc {
 					Pause(t, 20*time.Millisecond)
 					done.Add(1)
 					return func(v record.Reader, key record.Key, now time.Time) (record.Mutation, error) {

@@ -118,3 +118,11 @@ type ReloadResult struct {
 	// Errors describes the settings or keys that failed to reload.
 	Errors []string `json:"errors,omitempty"`
 }
+
+// MaxShippedBytes limits the files of one AuditUpload, which a node holds in memory.
+const MaxShippedBytes = 256 << 20
+
+// AuditUpload holds the files of a former node's audit log, by name.
+type AuditUpload struct {
+	Files map[string][]byte `json:"files"`
+}

@@ -19,10 +19,12 @@ import (
 )
 
 // AccessCommand returns the commands that manage access control through the admin API (api.Edge.Operator).
-func AccessCommand(p *cli.Program) *cobra.Command {
+// knownScopes returns the scopes that grant a permission.
+func AccessCommand(p *cli.Program, knownScopes func() []string) *cobra.Command {
 	o := &adminapi.Operator{Program: p}
 	cmd := cli.Group("access", "Manage applications, keys, permissions and rate limits",
-		accessAppCommand(o), showCommand(o, "show API-KEY", "Show a registered application", applicationNames, &access.Client{}),
+		accessAppCommand(o, knownScopes),
+		showCommand(o, "show API-KEY", "Show a registered application", applicationNames, &access.Client{}),
 		accessListCommand(o), removeApplicationCommand(o),
 		accessKeyCommand(o), accessTokenCommand(p), accessPermissionCommand(o), accessDomainCommand(o), accessIssuerCommand(o), accessSessionCommand(o),
 		accessOrganisationCommand(o), accessLimitCommand(o), accessLimitsCommand(o))
@@ -31,12 +33,14 @@ func AccessCommand(p *cli.Program) *cobra.Command {
 	return cmd
 }
 
-func accessAppCommand(o *adminapi.Operator) *cobra.Command {
+func accessAppCommand(o *adminapi.Operator, knownScopes func() []string) *cobra.Command {
 	var set settings
 	var organisation *string
 	var scopes *[]string
 	run := func(ctx context.Context, args []string) error {
-		typed := NameArgs{application: args[0], registers: true, organisation: *organisation, Scopes: *scopes}
+		typed := NameArgs{
+			application: args[0], registers: true, organisation: *organisation, Scopes: *scopes, KnownScopes: knownScopes(),
+		}
 		if err := checkNames(ctx, o, typed); err != nil {
 			return err
 		}

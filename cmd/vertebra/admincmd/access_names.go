@@ -15,7 +15,6 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/tidwall/gjson"
 
-	"vertebra/api"
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
 	"vertebra/api/server/registry"
@@ -63,6 +62,8 @@ type NameArgs struct {
 	registers bool
 	// keys holds key IDs of the application.
 	keys, Scopes, types, flags []string
+	// KnownScopes lists the valid values of Scopes.
+	KnownScopes []string
 }
 
 // checkNames rejects likely misspellings, which the node would otherwise store silently.
@@ -95,7 +96,7 @@ func (t NameArgs) Validate(registered registry.Registrations) (mistakes, warning
 	for _, closed := range []struct {
 		noun         string
 		typed, known []string
-	}{{"scope", t.Scopes, api.KnownScopes()}, {"pointer type", t.types, types}, {"flag", t.flags, flags}} {
+	}{{"scope", t.Scopes, t.KnownScopes}, {"pointer type", t.types, types}, {"flag", t.flags, flags}} {
 		for _, name := range closed.typed {
 			covers := func(known string) bool {
 				start, family := strings.CutSuffix(known, ":*")

@@ -20,8 +20,8 @@ import (
 	"vertebra/api/server/audit"
 	"vertebra/api/server/audit/archive"
 	"vertebra/cmd/vertebra/adminapi"
+	"vertebra/cmd/vertebra/auditdir"
 	"vertebra/cmd/vertebra/cli"
-	"vertebra/cmd/vertebra/node"
 	"vertebra/cmd/vertebra/textfile"
 	"vertebra/storage"
 	"vertebra/storage/sealed"
@@ -198,7 +198,7 @@ func verifyAudit(ctx context.Context, o *adminapi.Operator, source cli.KeySource
 	}
 	fs := storage.OSFS()
 	if data != "" {
-		if err := checkDecryptable(fs, keys, filepath.Join(data, node.AuditDir)); err != nil {
+		if err := checkDecryptable(fs, keys, filepath.Join(data, auditdir.Name)); err != nil {
 			return audit.Report{}, err
 		}
 	}
@@ -207,7 +207,7 @@ func verifyAudit(ctx context.Context, o *adminapi.Operator, source cli.KeySource
 	}
 	verify := func(key ed25519.PublicKey, anchor audit.Anchor) (audit.Report, error) {
 		if from == "" {
-			return audit.Verify(node.AuditFS{FS: fs}, filepath.Join(data, node.AuditDir), key, anchor)
+			return audit.Verify(auditdir.FS{FS: fs}, filepath.Join(data, auditdir.Name), key, anchor)
 		}
 		file, err := os.Open(from)
 		if err != nil {

@@ -13,8 +13,8 @@ import (
 	"vertebra/api/server/audit"
 	"vertebra/api/server/audit/archive"
 	"vertebra/cmd/vertebra/adminapi"
+	"vertebra/cmd/vertebra/auditdir"
 	"vertebra/cmd/vertebra/cli"
-	"vertebra/cmd/vertebra/node"
 	"vertebra/storage"
 	"vertebra/storage/sealed"
 )
@@ -31,7 +31,7 @@ func auditShipCommand(o *adminapi.Operator) *cobra.Command {
 			if err != nil {
 				return cli.UsageError(err)
 			}
-			disk, dir := storage.OSFS(), filepath.Join(data, node.AuditDir)
+			disk, dir := storage.OSFS(), filepath.Join(data, auditdir.Name)
 			if err := checkDecryptable(disk, keys, dir); err != nil {
 				return err
 			}
@@ -52,7 +52,7 @@ directory, and is safe to repeat.`
 
 // shipAudit uploads the files of the log in dir that the cluster may need.
 func shipAudit(ctx context.Context, o *adminapi.Operator, disk storage.FS, dir string) error {
-	stored, err := audit.Inspect(node.AuditFS{FS: disk}, dir)
+	stored, err := audit.Inspect(auditdir.FS{FS: disk}, dir)
 	if err != nil {
 		return cli.UsageError(err)
 	}
@@ -69,7 +69,7 @@ func shipAudit(ctx context.Context, o *adminapi.Operator, disk storage.FS, dir s
 	if err != nil {
 		return err
 	}
-	upload, room := node.AuditUpload{Files: map[string][]byte{}}, int64(node.MaxShippedBytes)
+	upload, room := adminapi.AuditUpload{Files: map[string][]byte{}}, int64(adminapi.MaxShippedBytes)
 	for _, name := range stored.FilesToShip(anchor.KnownShipped()) {
 		file, err := disk.Open(filepath.Join(dir, name))
 		if err != nil {
@@ -81,7 +81,7 @@ func shipAudit(ctx context.Context, o *adminapi.Operator, disk storage.FS, dir s
 		}
 		if room -= int64(len(content)); room < 0 {
 			return fmt.Errorf("audit ship: the cluster lacks over %d MiB of this log: copy %s to damaged/NAME/audit in "+
-				"a node's data directory, and restart that node", node.MaxShippedBytes>>20, dir)
+				"a node's data directory, and restart that node", adminapi.MaxShippedBytes>>20, dir)
 		}
 		upload.Files[name] = content
 	}

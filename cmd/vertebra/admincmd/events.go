@@ -15,7 +15,7 @@ import (
 
 	"vertebra/api/server/delivery"
 	"vertebra/api/services/events"
-	"vertebra/cluster"
+	"vertebra/cluster/jobs/jobapi"
 	"vertebra/cmd/vertebra/adminapi"
 	"vertebra/cmd/vertebra/cli"
 )
@@ -135,7 +135,7 @@ func replayCommand(o *adminapi.Operator) *cobra.Command {
 		}
 		replayed := 0
 		var part delivery.Response
-		for r.Cursor = (&cluster.EventID{}); r.Cursor != nil; {
+		for r.Cursor = (&jobapi.EventID{}); r.Cursor != nil; {
 			part = delivery.Response{}
 			if err := o.Call(ctx, http.MethodPost, "events/replay", r, &part); err != nil {
 				return fmt.Errorf("the replay stopped after %d deliveries: %w", replayed, err)

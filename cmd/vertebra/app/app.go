@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"vertebra/api"
 	"vertebra/cmd/vertebra/admincmd"
 	"vertebra/cmd/vertebra/benchcmd"
 	"vertebra/cmd/vertebra/certscmd"
@@ -40,7 +41,7 @@ func (a *Application) RootCommand() *cobra.Command {
 	cli.AddSection(root, "Load data",
 		loadcmd.GenerateCommand(p),
 		loadcmd.LoadCommand(p),
-		loadcmd.ImportCommand(p),
+		loadcmd.ImportCommand(p, api.Offline{}),
 		directorycmd.Command(p),
 	)
 	cli.AddSection(root, "Operate a cluster",
@@ -55,7 +56,7 @@ func (a *Application) RootCommand() *cobra.Command {
 		datacmd.RecoverCommand(p),
 	)
 	cli.AddSection(root, "Manage clients and services",
-		admincmd.AccessCommand(p),
+		admincmd.AccessCommand(p, api.KnownScopes),
 		admincmd.ValidationCommand(p),
 		admincmd.MailboxCommand(p),
 		admincmd.EventsCommand(p),

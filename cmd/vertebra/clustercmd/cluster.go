@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/cluster/placement"
 	"vertebra/cmd/vertebra/adminapi"
 	"vertebra/cmd/vertebra/cli"
@@ -140,7 +140,7 @@ func (c *Session) shardsCommand() *cobra.Command {
 				return err
 			}
 			if _, known := s.Node(node); node != "" && !known {
-				return fmt.Errorf("%w: %s", cluster.ErrNoSuchNode, node)
+				return fmt.Errorf("%w: %s", base.ErrNoSuchNode, node)
 			}
 			return c.print(s.ShardsOf(node), s.ShardsText(node))
 		}),

@@ -19,6 +19,7 @@ import (
 
 	"vertebra/cluster/backup"
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/backup/objstore"
 	"vertebra/cmd/vertebra/adminapi"
 	"vertebra/cmd/vertebra/cli"
 	"vertebra/consensus/pacing"
@@ -49,7 +50,7 @@ const (
 
 // target parses the archive argument and the --rate flag.
 func target(location, rate string) (string, int64, error) {
-	location, err := archive.Normalize(location)
+	location, err := objstore.Normalize(location)
 	if err != nil {
 		return "", 0, cli.UsageError(err)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/backup/objstore"
 	"vertebra/cmd/vertebra/adminapi"
 	"vertebra/cmd/vertebra/cli"
 	"vertebra/storage/sealed"
@@ -42,9 +43,9 @@ func archiveCommand(use, short string, args cobra.PositionalArgs, run func(ctx c
 		switch {
 		case err == nil, errors.As(err, new(*cli.StatusError)):
 			return err
-		case archive.IsDamage(err):
+		case objstore.IsDamage(err):
 			return &cli.StatusError{Status: cli.ExitFindings, Err: fmt.Errorf("%s: %w", name, err)}
-		case errors.Is(err, archive.ErrKey):
+		case errors.Is(err, objstore.ErrKey):
 			return fmt.Errorf("%s: %w; --%s or --%s names the keys of the cluster", name, err, cli.KeyFileFlag, cli.KeyCommandFlag)
 		default:
 			return fmt.Errorf("%s: %w", name, err)
@@ -164,7 +165,7 @@ func verifyBackupsCommand(p *cli.Program) *cobra.Command {
 			}
 		}
 		for _, bad := range unreadable {
-			if !archive.IsDamage(bad.Err) {
+			if !objstore.IsDamage(bad.Err) {
 				return bad.Err
 			}
 			report(bad.ID, bad.Err)
@@ -188,7 +189,7 @@ func deleteBackupCommand(p *cli.Program) *cobra.Command {
 			unreadable = append(unreadable, archive.Unreadable{Cluster: b.Cluster, ID: b.ID})
 		}
 		doomed := unreadable[0]
-		if doomed.Err != nil && !archive.IsDamage(doomed.Err) && !force { // it may be intact
+		if doomed.Err != nil && !objstore.IsDamage(doomed.Err) && !force { // it may be intact
 			return fmt.Errorf("%w (--force deletes it unread)", doomed.Err)
 		}
 		of := a.Cluster(doomed.Cluster)

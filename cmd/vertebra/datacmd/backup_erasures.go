@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"vertebra/api"
-	"vertebra/cluster"
 	"vertebra/cluster/backup"
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/base"
 	"vertebra/cluster/recovery"
 	"vertebra/storage/record"
 	"vertebra/storage/sealed"
@@ -54,7 +54,7 @@ func findSuccessors(
 
 // search searches the archives for the erasures and protections that the shards of a data directory may lack.
 func (c archiveCheck) search(
-	ctx context.Context, out io.Writer, r recovery.SurvivingState, only []cluster.ShardID, keys *sealed.Keyring,
+	ctx context.Context, out io.Writer, r recovery.SurvivingState, only []base.ShardID, keys *sealed.Keyring,
 ) (all backup.RecoveredErasures, protections []record.Protection) {
 	var ends []time.Time
 	for _, s := range r.Shards {

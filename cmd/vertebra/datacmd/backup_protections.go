@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"vertebra/api"
-	"vertebra/cluster"
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/base"
 	"vertebra/cluster/recovery"
 	"vertebra/storage/record"
 	"vertebra/storage/sealed"
@@ -40,7 +40,7 @@ func (r *restoreOptions) findShardProtections(ctx context.Context) ([]record.Pro
 // applyProtections reapplies protections in shards that have just been recovered or restored. only lists them, and is
 // empty if all have been.
 func applyProtections(
-	ctx context.Context, out io.Writer, dir string, keys *sealed.Keyring, only []cluster.ShardID, all []record.Protection,
+	ctx context.Context, out io.Writer, dir string, keys *sealed.Keyring, only []base.ShardID, all []record.Protection,
 ) error {
 	if len(all) == 0 {
 		return nil

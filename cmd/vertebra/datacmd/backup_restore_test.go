@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"vertebra/api"
 	"vertebra/cmd/vertebra/cli"
 	"vertebra/cmd/vertebra/cmdtest"
 	"vertebra/cmd/vertebra/loadcmd"
@@ -22,10 +23,12 @@ func runCommand(t *testing.T, command func(*cli.Program) *cobra.Command, args ..
 	return status, out.String()
 }
 
+func importCommand(p *cli.Program) *cobra.Command { return loadcmd.ImportCommand(p, api.Offline{}) }
+
 func TestRestoreAnImport(t *testing.T) {
 	t.Parallel()
 	location, patients := t.TempDir(), cmdtest.WriteFile(t, `{"resourceType":"Patient","id":"9990000018"}`+"\n")
-	if status, out := runCommand(t, loadcmd.ImportCommand, patients, "--to", location, "--shards", "2"); status != 0 {
+	if status, out := runCommand(t, importCommand, patients, "--to", location, "--shards", "2"); status != 0 {
 		t.Fatal(out)
 	}
 	keys := cmdtest.WriteFile(t, "1 "+base64.StdEncoding.EncodeToString([]byte(strings.Repeat("k", 32))))

@@ -14,11 +14,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/recovery"
+	"vertebra/cmd/vertebra/auditdir"
 	"vertebra/cmd/vertebra/cli"
-	"vertebra/cmd/vertebra/node"
 	"vertebra/consensus/dial"
 )
 
@@ -30,13 +30,13 @@ func RecoverCommand(p *cli.Program) *cobra.Command {
 	var source cli.KeySource
 	var archives archiveCheck
 	cmd := cli.Command("recover --data DIR", "Recover from a stopped node's data directory after the majority is permanently lost", cobra.NoArgs, func(ctx context.Context, _ []string) error {
-		var ids []cluster.ShardID
+		var ids []base.ShardID
 		for _, name := range shards {
 			id, err := strconv.ParseUint(strings.Replace(strings.ToLower(strings.TrimSpace(name)), "control", "0", 1), 10, 16)
 			if err != nil {
 				return cli.UsageError(&cli.SettingError{Name: "shard", Reason: fmt.Sprintf("%q is neither a number nor control", name)})
 			}
-			ids = append(ids, cluster.ShardID(id))
+			ids = append(ids, base.ShardID(id))
 		}
 		slices.Sort(ids)
 		ids = slices.Compact(ids)
@@ -82,7 +82,7 @@ func RecoverCommand(p *cli.Program) *cobra.Command {
 			if remains.ReadOnlyCentre != "" {
 				done += fmt.Sprintf("\nThe data centre %s is no longer read-only: its nodes vote.", remains.ReadOnlyCentre)
 			}
-			err = recovery.Recover(ctx, data, keys, node.AuditDir)
+			err = recovery.Recover(ctx, data, keys, auditdir.Name)
 		}
 		if err == nil {
 			err = applyProtections(ctx, p.Stdout, data, keys, ids, protections)
@@ -108,7 +108,7 @@ func RecoverCommand(p *cli.Program) *cobra.Command {
 }
 
 // printSurvivingShards prints how complete each selected shard is.
-func printSurvivingShards(out io.Writer, r recovery.SurvivingState, only []cluster.ShardID) error {
+func printSurvivingShards(out io.Writer, r recovery.SurvivingState, only []base.ShardID) error {
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "SHARD\tLAST ENTRY\tTERM\tCOMPLETE TO\tVOTERS")
 	missing := 0

@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"vertebra/cluster"
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/base"
 	"vertebra/cluster/recovery"
 	"vertebra/storage/sealed"
 )
@@ -31,7 +31,7 @@ func (c *archiveCheck) flags(flags *pflag.FlagSet) {
 
 // compare returns an error if an archive has entries that the data directory lacks. For every other archive it prints
 // the result, or a warning if the archive was not read.
-func (c archiveCheck) compare(ctx context.Context, out io.Writer, r recovery.SurvivingState, only []cluster.ShardID, keys *sealed.Keyring) error {
+func (c archiveCheck) compare(ctx context.Context, out io.Writer, r recovery.SurvivingState, only []base.ShardID, keys *sealed.Keyring) error {
 	locations := r.Archives
 	if c.location != "" {
 		locations = []string{c.location}
@@ -42,7 +42,7 @@ func (c archiveCheck) compare(ctx context.Context, out io.Writer, r recovery.Sur
 			continue
 		}
 		var newest archive.Moment
-		var behind []cluster.ShardID
+		var behind []base.ShardID
 		a, err := archive.Open(location, keys)
 		if err == nil {
 			reading, cancel := context.WithTimeout(ctx, archiveCheckTimeout)

@@ -10,9 +10,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"vertebra/api"
-	"vertebra/cluster"
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/backup/objstore"
 	"vertebra/cluster/versions"
 	"vertebra/consensus"
 	"vertebra/storage"
@@ -39,7 +38,7 @@ func (j *job) checkArchive(ctx context.Context) error {
 // prepareBackup adds the cluster's own records, and makes the choices that a resumed import must repeat.
 func (j *job) prepareBackup() error {
 	s := &j.state
-	writes, err := api.NewNode().Configure(cluster.Config{Shards: j.Shards, Voters: j.Replicas}).FirstRecords(s.Cluster)
+	writes, err := j.Services.FirstRecords(s.Cluster, j.Shards, j.Replicas)
 	for i := 0; err == nil && i < len(writes); i++ {
 		err = j.workers[0].encoder.Encode(&writes[i], 1, s.Started.UnixMicro())
 	}
@@ -60,7 +59,7 @@ func (j *job) chain(id storage.ShardID) archive.Chain {
 func (j *job) writeRange(ctx context.Context, _ *worker, n int) (err error) {
 	put := func(id storage.ShardID, part int, content []byte) error {
 		// An interrupted attempt may have compressed the same keys differently. commit detects a corrupt object.
-		if _, err := j.chain(id).PutPart(ctx, part, content); !errors.Is(err, archive.ErrExists) {
+		if _, err := j.chain(id).PutPart(ctx, part, content); !errors.Is(err, objstore.ErrExists) {
 			return err
 		}
 		return nil

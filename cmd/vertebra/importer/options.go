@@ -5,7 +5,9 @@ import (
 	"time"
 
 	"vertebra/api/load"
+	"vertebra/api/server/offline"
 	"vertebra/cluster/backup/archive"
+	"vertebra/storage/record"
 	"vertebra/storage/sealed"
 )
 
@@ -19,9 +21,18 @@ type Input struct {
 	Notes func() []string
 }
 
+// Services gives an import the rules of the services. api.Offline implements it.
+type Services interface {
+	// NewEngine returns an engine that runs the rules at the given time.
+	NewEngine(now time.Time) (*offline.Engine, error)
+	// FirstRecords returns the first records of the control group of a new cluster.
+	FirstRecords(clusterID string, shards, voters int) ([]record.Write, error)
+}
+
 // Options configures Run. The callbacks run on Run's goroutine. They are required, OnNote only with Input.Notes.
 type Options struct {
-	Inputs []Input
+	Services Services
+	Inputs   []Input
 	// Identity describes the number and format of the inputs, the archive and the build. Run resumes an import with
 	// the same identity whose files have the same content. If it is empty, the import cannot be resumed.
 	Identity string

@@ -14,8 +14,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"vertebra/api"
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/backup/objstore"
 	"vertebra/cluster/shard"
 	"vertebra/cluster/versions"
 	"vertebra/storage"
@@ -77,7 +77,7 @@ func Run(ctx context.Context, o Options) (summary Summary, err error) {
 	j := &job{Options: o, dir: dir, checkpointed: time.Now(), checked: map[int]fs.FileInfo{}}
 	defer func() {
 		keep := err != nil && !errors.Is(err, ErrNoPatients) && dir.hasCheckpoint()
-		summary.Resumable = keep && j.workers != nil && !errors.Is(err, spool.ErrCorrupt) && !archive.IsDamage(err)
+		summary.Resumable = keep && j.workers != nil && !errors.Is(err, spool.ErrCorrupt) && !objstore.IsDamage(err)
 		if errors.Is(err, errChanged) || errors.Is(err, errCannotResume) {
 			summary.Resumable, err = false, j.adviseRestart(err)
 		}
@@ -139,7 +139,7 @@ func (j *job) start(ctx context.Context) error {
 		}, j.state.Extents[i])
 	}
 	for range workers {
-		engine, err := api.NewOffline(j.state.Started)
+		engine, err := j.Services.NewEngine(j.state.Started)
 		if err != nil {
 			return err
 		}

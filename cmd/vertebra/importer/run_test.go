@@ -45,6 +45,7 @@ func testOptions(t testing.TB, keys *sealed.Keyring, texts ...[]byte) Options {
 	check(t, err)
 	ignore := func(int, load.BadLine) {}
 	o := Options{
+		Services: api.Offline{},
 		Identity: "test", Patients: 1, Archive: a, Shards: 1, Replicas: 1, Dir: dir, Keys: keys, Memory: 2 * workerMemory,
 		OnStart: func(bool) error { return nil }, OnBad: ignore, OnWarning: ignore, OnProgress: func(Progress) {},
 	}

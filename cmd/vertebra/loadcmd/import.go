@@ -18,6 +18,7 @@ import (
 	"vertebra/api/load"
 	"vertebra/api/server/release"
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/backup/objstore"
 	"vertebra/cmd/vertebra/cli"
 	"vertebra/cmd/vertebra/importer"
 	"vertebra/cmd/vertebra/machine"
@@ -41,7 +42,7 @@ type importSettings struct {
 }
 
 // ImportCommand returns the import command.
-func ImportCommand(p *cli.Program) *cobra.Command {
+func ImportCommand(p *cli.Program, services importer.Services) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "import FILE|-... --to ARCHIVE",
 		Short: "Build a new cluster's first backup from patient files, without a node",
@@ -76,6 +77,7 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 the backup was written witho
 		if err != nil {
 			return cli.UsageError(err)
 		}
+		o.Services = services
 		return s.run(cmd.Context(), p, paths, o)
 	})
 	return cmd
@@ -86,7 +88,7 @@ func (s *importSettings) toBucket() bool { return strings.HasPrefix(s.To, "s3://
 // options validates and completes the settings, and returns the options that do not depend on the files.
 func (s *importSettings) options(ctx context.Context, paths []string) (o importer.Options, err error) {
 	var f cli.SettingErrors
-	s.To, err = archive.Normalize(s.To)
+	s.To, err = objstore.Normalize(s.To)
 	f.Check(err == nil, "to", "%v", err)
 	f.Check(!s.toBucket() || s.Work != "", "work", "is required when the archive is a bucket")
 	f.Check(s.Shards >= 1 && s.Shards <= 1023, "shards", "%d is not between 1 and 1023", s.Shards)

@@ -18,18 +18,12 @@ import (
 	"vertebra/api/server/audit"
 	"vertebra/api/server/audit/archive"
 	"vertebra/api/server/backend"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
+	"vertebra/cmd/vertebra/adminapi"
+	"vertebra/cmd/vertebra/auditdir"
 	"vertebra/consensus/pacing"
 	"vertebra/storage"
 )
-
-// MaxShippedBytes limits the files of one AuditUpload, which a node holds in memory.
-const MaxShippedBytes = 256 << 20
-
-// AuditUpload holds the files of a former node's audit log, by name.
-type AuditUpload struct {
-	Files map[string][]byte `json:"files"`
-}
 
 // formerLogs ships the audit logs of identities that have left the cluster.
 type formerLogs struct {
@@ -41,7 +35,7 @@ type formerLogs struct {
 }
 
 func (f formerLogs) ship(ctx context.Context, disk storage.FS, dir string) (name string, err error) {
-	o := audit.Options{FS: AuditFS{disk}, Dir: dir, Random: rand.Reader, Now: time.Now, Logger: f.log}
+	o := audit.Options{FS: auditdir.FS{FS: disk}, Dir: dir, Random: rand.Reader, Now: time.Now, Logger: f.log}
 	return archive.ShipFormer(ctx, f.cluster, o, f.current.Retention(), f.objects)
 }
 
@@ -50,9 +44,9 @@ func (f formerLogs) shipSetAside(ctx context.Context, disk storage.FS, data stri
 	damaged := filepath.Join(data, "damaged")
 	folders, _ := disk.List(damaged) // usually absent
 	for _, folder := range folders {
-		dir := filepath.Join(damaged, folder, AuditDir)
-		if folder == AuditDir {
-			dir = filepath.Join(damaged, AuditDir)
+		dir := filepath.Join(damaged, folder, auditdir.Name)
+		if folder == auditdir.Name {
+			dir = filepath.Join(damaged, auditdir.Name)
 		}
 		if info, err := disk.Stat(dir); err != nil || !info.IsDir() {
 			continue
@@ -75,7 +69,7 @@ func (f formerLogs) shipSetAside(ctx context.Context, disk storage.FS, data stri
 }
 
 func isTemporary(err error) bool {
-	return errors.Is(err, archive.ErrMemberLog) || service.Is[*cluster.RetryError](err)
+	return errors.Is(err, archive.ErrMemberLog) || service.Is[*base.RetryError](err)
 }
 
 // calls returns the admin endpoint that ships an uploaded log, unless audit logging is disabled.
@@ -86,7 +80,7 @@ func (a *auditLogger) calls() []service.AdminCall {
 		return nil
 	}
 	handle := func(_ context.Context, _ url.Values, body io.Reader) (any, error) {
-		var upload AuditUpload
+		var upload adminapi.AuditUpload
 		if err := json.NewDecoder(body).Decode(&upload); err != nil {
 			return nil, fhir.GenericError(400, "invalid", "the body is not an audit log of at most 256 MiB")
 		}
@@ -100,18 +94,18 @@ func (a *auditLogger) calls() []service.AdminCall {
 			return err
 		}}, nil
 	}
-	const encodedBytes = MaxShippedBytes * 3 / 2
+	const encodedBytes = adminapi.MaxShippedBytes * 3 / 2
 	return []service.AdminCall{{Pattern: "POST /admin/v1/accesses/ship", MaxBodyBytes: encodedBytes, Handle: handle}}
 }
 
-func (f formerLogs) shipUpload(ctx context.Context, upload AuditUpload) (name string, err error) {
-	const dir = "/" + AuditDir
+func (f formerLogs) shipUpload(ctx context.Context, upload adminapi.AuditUpload) (name string, err error) {
+	const dir = "/" + auditdir.Name
 	disk := storage.NewMemFS()
 	if err := disk.MkdirAll(dir, 0o700); err != nil {
 		return "", err
 	}
 	for name, content := range upload.Files {
-		file, err := AuditFS{disk}.Create(disk.PathJoin(dir, disk.PathBase(name)))
+		file, err := auditdir.FS{FS: disk}.Create(disk.PathJoin(dir, disk.PathBase(name)))
 		if err != nil {
 			return "", err
 		}

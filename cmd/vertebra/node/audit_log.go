@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"fmt"
 	"path/filepath"
 	"sync"
 	"time"
@@ -12,16 +11,13 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"vertebra/api"
+	"vertebra/api/adapter"
 	"vertebra/api/server/audit"
 	"vertebra/api/server/audit/archive"
 	"vertebra/api/server/edge"
 	"vertebra/cluster"
-	"vertebra/storage"
-	"vertebra/storage/sealed"
+	"vertebra/cmd/vertebra/auditdir"
 )
-
-// AuditDir is the subdirectory of the data directory that holds the audit log.
-const AuditDir = "audit"
 
 // auditLogger holds a node's audit log and its shipper. A nil pointer means that audit logging is disabled.
 type auditLogger struct {
@@ -40,9 +36,9 @@ func openAuditLog(
 		with.Log.Warn("audit logging is disabled; use --audit=false only for benchmarks")
 		return nil, nil
 	}
-	over := edge.NodeCluster{Node: node}
+	over := adapter.Node{Node: node}
 	log, err := archive.OpenLog(ctx, over, audit.Options{
-		FS: AuditFS{node.Disk()}, Dir: filepath.Join(s.Data, AuditDir), Name: node.Identity().String(),
+		FS: auditdir.FS{FS: node.Disk()}, Dir: filepath.Join(s.Data, auditdir.Name), Name: node.Identity().String(),
 		Random: rand.Reader, Now: time.Now, Logger: with.Log,
 	})
 	if err != nil {
@@ -120,68 +116,3 @@ func (m auditMetrics) Collect(out chan<- prometheus.Metric) {
 	out <- prometheus.MustNewConstMetric(prometheus.NewDesc("vertebra_audit_unshipped_lines", "Audit log lines that have not been replicated from this node yet.", nil, nil),
 		prometheus.GaugeValue, float64(number-min(shipped, number)))
 }
-
-// AuditFS adapts pebble's file system to audit.FS.
-type AuditFS struct{ FS storage.FS }
-
-// MakeDir implements audit.FS. Only the node's user can access the directory.
-func (f AuditFS) MakeDir(path string) error { return f.FS.MkdirAll(path, 0o700) }
-
-// List implements audit.FS.
-func (f AuditFS) List(path string) ([]string, error) { return f.FS.List(path) }
-
-// Create implements audit.FS.
-func (f AuditFS) Create(path string) (audit.File, error) { return f.FS.Create(path, "audit") }
-
-// Open implements audit.FS.
-func (f AuditFS) Open(path string) (audit.FileReader, error) {
-	file, err := f.FS.Open(path)
-	if errors.Is(err, sealed.ErrHeader) {
-		return nil, fmt.Errorf("%w: %w", audit.ErrCorrupt, err)
-	}
-	if err != nil {
-		return nil, err
-	}
-	return readFile{file, func() (int64, error) {
-		info, err := file.Stat()
-		if err != nil {
-			return 0, err
-		}
-		return info.Size(), nil
-	}}, nil
-}
-
-// Remove implements audit.FS.
-func (f AuditFS) Remove(path string) error { return f.FS.Remove(path) }
-
-// Join implements audit.FS.
-func (f AuditFS) Join(elements ...string) string { return f.FS.PathJoin(elements...) }
-
-// SyncDir implements audit.FS.
-func (f AuditFS) SyncDir(path string) error {
-	dir, err := f.FS.OpenDir(path)
-	if err != nil {
-		return err
-	}
-	err = dir.Sync()
-	failed := dir.Close()
-	if err == nil {
-		err = failed
-	}
-	return err
-}
-
-// readFile is an audit log file that is open for reading.
-type readFile struct {
-	sizedFile
-	size func() (int64, error)
-}
-
-// sizedFile is the read-only subset of pebble's file interface.
-type sizedFile interface {
-	ReadAt(p []byte, off int64) (int, error)
-	Close() error
-}
-
-// Size implements audit.FileReader.
-func (f readFile) Size() (int64, error) { return f.size() }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"vertebra/api/server/audit"
+	"vertebra/cmd/vertebra/auditdir"
 	"vertebra/storage"
 	"vertebra/storage/sealed"
 )
@@ -25,7 +26,7 @@ func TestNodeStartsWithCorruptAuditFile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	files, folder := AuditFS{sealed.New(storage.OSFS(), keys, sealed.Options{})}, filepath.Join(dir, AuditDir)
+	files, folder := auditdir.FS{FS: sealed.New(storage.OSFS(), keys, sealed.Options{})}, filepath.Join(dir, auditdir.Name)
 	open := func() {
 		t.Helper()
 		log, err := audit.Open(audit.Options{

@@ -7,8 +7,8 @@ import (
 	"net/url"
 
 	"vertebra/api/framework/service"
-	"vertebra/cluster"
 	"vertebra/cluster/backup"
+	"vertebra/cluster/base"
 	"vertebra/cmd/vertebra/adminapi"
 )
 
@@ -23,7 +23,7 @@ func backupCalls(backups *backup.Service) []service.AdminCall {
 	call := func(pattern string, do func(context.Context, io.Reader) (any, error)) service.AdminCall {
 		return service.AdminCall{Pattern: pattern, MaxBodyBytes: adminapi.MaxClusterBytes, Handle: func(ctx context.Context, _ url.Values, body io.Reader) (any, error) {
 			resp, err := do(ctx, body)
-			if refused, ok := errors.AsType[*cluster.RefusedError](err); ok {
+			if refused, ok := errors.AsType[*base.RefusedError](err); ok {
 				return nil, &service.BadOperationError{Reason: refused.Reason}
 			}
 			return resp, err

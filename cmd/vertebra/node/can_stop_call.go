@@ -7,7 +7,7 @@ import (
 	"net/url"
 	"slices"
 
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/cluster/placement"
 	"vertebra/cmd/vertebra/cli"
 )
@@ -46,7 +46,7 @@ func namedNodes(s placement.Status, ids, centres []string) ([]string, error) {
 	nodes := slices.Clone(ids)
 	for _, id := range ids {
 		if _, known := s.Node(id); !known {
-			return nil, fmt.Errorf("%w: %s", cluster.ErrNoSuchNode, id)
+			return nil, fmt.Errorf("%w: %s", base.ErrNoSuchNode, id)
 		}
 	}
 	for _, centre := range centres {
@@ -57,7 +57,7 @@ func namedNodes(s placement.Status, ids, centres []string) ([]string, error) {
 			}
 		}
 		if len(nodes) == before {
-			return nil, fmt.Errorf("%w in data centre %s", cluster.ErrNoSuchNode, centre)
+			return nil, fmt.Errorf("%w in data centre %s", base.ErrNoSuchNode, centre)
 		}
 	}
 	slices.Sort(nodes)

@@ -18,6 +18,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/server/edge"
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/cluster/control"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/slowlog"
@@ -286,7 +287,7 @@ func (c *ClusterAPI) attached() (ClusterOperator, error) {
 func (c *ClusterAPI) check(w http.ResponseWriter, r *http.Request) {
 	operator, err := c.attached()
 	if err == nil && !c.comparing.CompareAndSwap(false, true) {
-		err = &cluster.RefusedError{Reason: "another check is under way on this node"}
+		err = &base.RefusedError{Reason: "another check is under way on this node"}
 	}
 	c.record(r, nil, err)
 	if err != nil {
@@ -336,16 +337,16 @@ func ToCallError(err error) *adminapi.CallError {
 	switch {
 	case errors.As(err, &known):
 		return known
-	case errors.Is(err, cluster.ErrNoSuchNode):
+	case errors.Is(err, base.ErrNoSuchNode):
 		return &adminapi.CallError{Status: http.StatusNotFound, Code: adminapi.CodeNoNode, Text: err.Error()}
-	case errors.Is(err, cluster.ErrNoSuchShard):
+	case errors.Is(err, base.ErrNoSuchShard):
 		return &adminapi.CallError{Status: http.StatusNotFound, Code: adminapi.CodeNoShard, Text: err.Error()}
-	case errors.As(err, new(*cluster.RefusedError)):
+	case errors.As(err, new(*base.RefusedError)):
 		return &adminapi.CallError{Status: http.StatusConflict, Code: adminapi.CodeRefused, Text: err.Error()}
-	case errors.Is(err, cluster.ErrOutcomeUnknown), errors.Is(err, context.DeadlineExceeded):
+	case errors.Is(err, base.ErrOutcomeUnknown), errors.Is(err, context.DeadlineExceeded):
 		return &adminapi.CallError{Status: http.StatusServiceUnavailable, Code: adminapi.CodeUnknown, Text: err.Error() + "; look at the status before you try again"}
 	}
-	if errors.Is(err, cluster.ErrUnavailable) {
+	if errors.Is(err, base.ErrUnavailable) {
 		err = fmt.Errorf("%w; nothing was changed, and the status says what is wrong", err)
 	}
 	return &adminapi.CallError{Status: http.StatusServiceUnavailable, Code: adminapi.CodeUnavailable, Text: err.Error()}
@@ -353,7 +354,7 @@ func ToCallError(err error) *adminapi.CallError {
 
 func writeCallError(w http.ResponseWriter, err error) {
 	resp := ToCallError(err)
-	var again *cluster.RetryError
+	var again *base.RetryError
 	if errors.As(err, &again) {
 		w.Header().Set("Retry-After", strconv.Itoa(int(math.Ceil(again.After.Seconds()))))
 	}
@@ -364,8 +365,8 @@ func writeCallError(w http.ResponseWriter, err error) {
 }
 
 // ClusterOperator is the part of a running node that the admin API uses. Its methods work on any node, are safe for
-// concurrent use, and return when their context is done. An invalid request fails with cluster.RefusedError,
-// cluster.ErrNoSuchNode or cluster.ErrNoSuchShard; other errors are temporary.
+// concurrent use, and return when their context is done. An invalid request fails with base.RefusedError,
+// base.ErrNoSuchNode or base.ErrNoSuchShard; other errors are temporary.
 type ClusterOperator interface {
 	nodeOperator
 	// ChangeCentres adds, drains or removes a data centre, or sets the maintenance window.

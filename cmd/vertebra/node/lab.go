@@ -10,6 +10,7 @@ import (
 
 	"vertebra/cmd/vertebra/cli"
 	"vertebra/cmd/vertebra/textfile"
+	"vertebra/lab/diskfault"
 	"vertebra/lab/labdisk"
 	"vertebra/lab/wan"
 	"vertebra/storage"
@@ -93,7 +94,7 @@ func startLabDisk(ctx context.Context, path string, log *slog.Logger) (*labdisk.
 		if err != nil {
 			return err
 		}
-		f, err := labdisk.Parse(text)
+		f, err := diskfault.Parse(text)
 		if err != nil {
 			return fmt.Errorf("%s: %w", path, textfile.Explain(text, err))
 		}

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"vertebra/api"
+	"vertebra/api/adapter"
 	"vertebra/api/framework/access"
 	"vertebra/api/server/edge"
 	"vertebra/api/server/edge/unary"
@@ -24,6 +25,7 @@ import (
 	"vertebra/api/server/release"
 	"vertebra/api/server/tokens"
 	"vertebra/cluster"
+	"vertebra/cmd/vertebra/auditdir"
 	"vertebra/cmd/vertebra/cli"
 	"vertebra/storage/sealed"
 )
@@ -73,7 +75,7 @@ func Start(ctx context.Context, s Settings, with Deps) (_ *Running, err error) {
 		CopyBytesPerSecond: int64(s.CopyRate) << 20, BulkShare: s.BulkShare, Tracer: tracer, Exchange: quotaExchange(ports.quotas),
 		Cores: s.resources.cores, CoreWait: s.resources.coreWait, CoresAreBusy: s.resources.coresAreBusy,
 		CacheBytes: s.resources.memory.Cache, MemTableBytes: s.resources.memory.MemTable,
-		Keys: keys, EncryptExisting: s.EncryptExisting, ExtraDirs: []string{AuditDir}, Notices: s.watchLimits(ctx, with.Log),
+		Keys: keys, EncryptExisting: s.EncryptExisting, ExtraDirs: []string{auditdir.Name}, Notices: s.watchLimits(ctx, with.Log),
 	})))
 	if err != nil {
 		return nil, err
@@ -105,7 +107,7 @@ func Start(ctx context.Context, s Settings, with Deps) (_ *Running, err error) {
 		return nil, err
 	}
 	if s.Prescribers != nil {
-		ports.background.Go(func() { s.Prescribers.Register().Run(working, edge.NodeCluster{Node: node}, with.Log) })
+		ports.background.Go(func() { s.Prescribers.Register().Run(working, adapter.Node{Node: node}, with.Log) })
 	}
 	with.SetWaitReason("waiting until every shard has a leader; see vertebra cluster status")
 	if err := ports.open(s, with); err != nil {
@@ -189,7 +191,7 @@ type ports struct {
 }
 
 func (p *ports) open(s Settings, with Deps) error {
-	over := edge.NodeCluster{Node: p.node}
+	over := adapter.Node{Node: p.node}
 	random := rand.Reader
 	tokens := tokens.Store{Cluster: over, Cache: &tokens.Cache{}}
 	var domains []string // pseudonym domains; outside the sandbox, operators create them

@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/cmd/vertebra/cli"
 )
 
@@ -55,8 +55,8 @@ func TestDrainPeriodDoesNotDelayAStartingNode(t *testing.T) {
 }
 
 func TestRemovedNodeDrainsAndStopsCleanly(t *testing.T) {
-	barred := fmt.Errorf("%w: the cluster was recovered without it", cluster.ErrRemoved)
-	for failure, planned := range map[error]bool{cluster.ErrRemoved: true, barred: false} {
+	barred := fmt.Errorf("%w: the cluster was recovered without it", base.ErrRemoved)
+	for failure, planned := range map[error]bool{base.ErrRemoved: true, barred: false} {
 		failed, drained := make(chan error, 1), false
 		runner := Runner{StartNode: func(_ context.Context, _ Settings, with Deps) (*Running, error) {
 			return &Running{
@@ -78,7 +78,7 @@ func TestRemovedNodeDrainsAndStopsCleanly(t *testing.T) {
 func TestDrainPeriodEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		failed := make(chan error, 1)
-		failed <- cluster.ErrRemoved // a removal does not shorten it
+		failed <- base.ErrRemoved // a removal does not shorten it
 		node, began := Running{Failed: failed, Retire: func(ctx context.Context) { <-ctx.Done() }}, time.Now()
 		if err := node.drain(t.Context(), time.Minute); err != nil || time.Since(began) != time.Minute {
 			t.Errorf("got %v after %v", err, time.Since(began))
@@ -106,12 +106,12 @@ func TestMonitorServesOnlyProbesAndMetrics(t *testing.T) {
 }
 
 func TestSystemdDoesNotRestartARemovedNode(t *testing.T) {
-	for _, atStart := range []error{nil, cluster.ErrRemoved} {
+	for _, atStart := range []error{nil, base.ErrRemoved} {
 		failed, nothing := make(chan error, 1), func(context.Context) error { return nil }
 		runner := Runner{StartNode: func(context.Context, Settings, Deps) (*Running, error) {
 			return &Running{Failed: failed, Shards: nothing, Stop: nothing}, atStart
 		}}
-		settings := Settings{Admin: "127.0.0.1:0", OnReady: func() { failed <- cluster.ErrRemoved }}
+		settings := Settings{Admin: "127.0.0.1:0", OnReady: func() { failed <- base.ErrRemoved }}
 		settings.Systemd = &Systemd{notify: func(string) error { return nil }}
 		prepare := func(context.Context, *Running, *AdminServer) error { return nil }
 		err := runner.RunNode(t.Context(), settings, slog.New(slog.DiscardHandler), prepare)

@@ -9,7 +9,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"vertebra/api/server/backend"
+	"vertebra/api/adapter"
 	"vertebra/api/services/prescriptions/message"
 	"vertebra/cluster"
 	"vertebra/cmd/vertebra/certs"
@@ -69,7 +69,7 @@ func (s *Settings) followRevocations(c cluster.Config) cluster.Config {
 // loadRevocations waits until the node knows every revocation that the cluster has stored.
 func (s *Settings) loadRevocations(ctx context.Context, node *cluster.Node) error {
 	const retryAfter = 200 * time.Millisecond
-	for s.Prescribers != nil && s.Prescribers.Register().Load(ctx, backend.Node{Node: node}) != nil {
+	for s.Prescribers != nil && s.Prescribers.Register().Load(ctx, adapter.Node{Node: node}) != nil {
 		if !pacing.Sleep(ctx, retryAfter) {
 			return ctx.Err()
 		}

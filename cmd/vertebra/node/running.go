@@ -16,7 +16,7 @@ import (
 
 	"vertebra/api/framework/access"
 	"vertebra/api/server/quota"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/cluster/control"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/slowlog"
@@ -174,7 +174,7 @@ func (p *Runner) RunNode(ctx context.Context, s Settings, log *slog.Logger, prep
 // Nodes that restart in empty directories or bare mount points could bootstrap an empty cluster and accept writes. A
 // removed node gets that status too, because it can never start again.
 func preventRestart(err error) error {
-	if errors.Is(err, cluster.ErrRemoved) {
+	if errors.Is(err, base.ErrRemoved) {
 		return cli.UsageError(err)
 	}
 	if errors.Is(err, storage.ErrDirReplaced) {
@@ -215,7 +215,7 @@ func awaitShards(ctx context.Context, shards func(context.Context) error, log *s
 	if err == nil || ctx.Err() != nil || patient.Err() == nil {
 		return err
 	}
-	if errors.Is(err, cluster.ErrCatchingUp) {
+	if errors.Is(err, base.ErrCatchingUp) {
 		log.Warn("the node serves requests, but /readyz fails until it has caught up", "error", err)
 		return nil
 	}

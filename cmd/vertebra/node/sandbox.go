@@ -19,6 +19,8 @@ import (
 	"vertebra/api/server/sandbox"
 	"vertebra/bench/people"
 	"vertebra/cluster"
+	"vertebra/cluster/base"
+	"vertebra/cluster/jobs/jobapi"
 	"vertebra/storage/record"
 )
 
@@ -62,7 +64,7 @@ func (s sandboxStore) Reset(ctx context.Context) error {
 		err := s.node.Wipe(ctx, record.Applications, record.Issuers, record.Organisations, record.Tokens, record.Sessions, record.PseudonymKeys,
 			record.AuditLogs, record.AuditBlocks, record.AuditIndexes, record.AuditSecrets,
 			record.AuditChains, record.AuditManifests, record.AuditPages)
-		if !errors.Is(err, cluster.ErrOutcomeUnknown) || ctx.Err() != nil {
+		if !errors.Is(err, base.ErrOutcomeUnknown) || ctx.Err() != nil {
 			return err
 		}
 	}
@@ -72,7 +74,7 @@ func (s sandboxStore) Reset(ctx context.Context) error {
 // until acknowledged writes are visible, and therefore searchable, on every node. Timers that need more than a minute
 // continue in the background.
 func (s sandboxStore) WaitVisible(ctx context.Context) error {
-	if err := s.node.RunTimers(ctx); err != nil && !errors.Is(err, cluster.ErrTimersLeft) {
+	if err := s.node.RunTimers(ctx); err != nil && !errors.Is(err, jobapi.ErrTimersLeft) {
 		return err
 	}
 	return s.node.Settle(ctx)
@@ -127,7 +129,7 @@ func (s sandboxRecords) remember(ctx context.Context, made []fhir.Number) error 
 // remembered returns the seeded NHS numbers.
 func (s sandboxRecords) remembered(ctx context.Context) (made []fhir.Number, err error) {
 	key := seededPeople()
-	err = backend.WithView(ctx, s.cluster, key.Subject, cluster.Freshness{}, func(v backend.View) (err error) {
+	err = backend.WithView(ctx, s.cluster, key.Subject, base.Freshness{}, func(v backend.View) (err error) {
 		made, _, _, err = backend.Read[[]fhir.Number](v, key)
 		return err
 	})
@@ -167,7 +169,7 @@ func personOf(p people.Person) sandbox.Person {
 }
 
 func patientExists(ctx context.Context, over edge.Cluster, subject record.Subject) (bool, error) {
-	view, err := over.View(ctx, subject, cluster.Freshness{})
+	view, err := over.View(ctx, subject, base.Freshness{})
 	if err != nil {
 		return false, err
 	}

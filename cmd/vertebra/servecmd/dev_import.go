@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"vertebra/api"
 	"vertebra/api/load"
 	"vertebra/bench/history"
 	"vertebra/cluster/backup/archive"
@@ -69,6 +70,7 @@ func importSynthetic(ctx context.Context, p *cli.Program, s node.Settings) (err 
 		fmt.Fprintf(p.Stderr, "synthetic patients:%d: %s\n", line.Line, line.Reason)
 	}
 	summary, err := importer.Run(ctx, importer.Options{
+		Services: api.Offline{},
 		Inputs: []importer.Input{{
 			Records: func(offset int64) iter.Seq2[load.Record, error] { return load.Scan(people, load.Options{}, offset) },
 		}},

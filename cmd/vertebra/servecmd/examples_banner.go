@@ -14,6 +14,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/tidwall/gjson"
 
+	"vertebra/cmd/vertebra/cli"
 	"vertebra/cmd/vertebra/node"
 )
 
@@ -37,7 +38,7 @@ func (f *fleet) printExamples(ctx context.Context, s node.Settings, running *nod
 	// For an empty sandbox: seed a patient, read the record, and list the patients.
 	seed := `{"seed":{"patients":["` + SeedNumber + `"]}}`
 	lines := []string{
-		curl(base+"/sandbox/v1/seed", header("Content-Type: application/json"), "-d "+quote(seed)),
+		curl(base+"/sandbox/v1/seed", header("Content-Type: application/json"), "-d "+cli.ShellQuote(seed)),
 		curl(base + DemographicsPath + "/Patient/" + SeedNumber),
 		curl(base + "/sandbox/v1/patients?n=5"),
 	}
@@ -156,7 +157,7 @@ func (e example) lines(base string) []string {
 	return []string{
 		curl(person),
 		curl(base + DemographicsPath + "/Patient?" + trace.Encode()),
-		curl(person, "-X PATCH", header("If-Match: "+e.etag), header("Content-Type: application/json-patch+json"), "-d "+quote(patch)),
+		curl(person, "-X PATCH", header("If-Match: "+e.etag), header("Content-Type: application/json-patch+json"), "-d "+cli.ShellQuote(patch)),
 	}
 }
 
@@ -170,10 +171,7 @@ func curl(target string, options ...string) string {
 	for _, o := range options {
 		line += " " + o
 	}
-	return line + " " + quote(target)
+	return line + " " + cli.ShellQuote(target)
 }
 
-func header(h string) string { return "-H " + quote(h) }
-
-// quote quotes s for a POSIX shell.
-func quote(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }
+func header(h string) string { return "-H " + cli.ShellQuote(h) }

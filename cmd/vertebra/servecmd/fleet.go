@@ -18,6 +18,7 @@ import (
 	"vertebra/cluster"
 	"vertebra/cmd/vertebra/cli"
 	"vertebra/cmd/vertebra/node"
+	"vertebra/lab/diskfault"
 	"vertebra/lab/labdisk"
 	"vertebra/lab/wan"
 )
@@ -109,7 +110,7 @@ func (f *fleet) fill(ctx context.Context, s node.Settings, running *node.Running
 func NewFleet(p *node.Runner, s node.Settings, log *slog.Logger) (f *fleet, err error) {
 	f = &fleet{runner: p, log: log, firstGossiping: make(chan struct{}), filled: make(chan struct{})}
 	if s.Nodes > 1 {
-		if f.file, err = fleetFile(s); err != nil {
+		if f.file, err = FleetFile(s); err != nil {
 			return nil, cli.UsageError(&cli.SettingError{Name: "wan", Reason: err.Error()})
 		}
 		f.Network = node.NewLabNetwork(f.file)
@@ -149,7 +150,7 @@ func (f *fleet) Follow(ctx context.Context, s node.Settings) error {
 		return nil
 	}
 	node.FollowFile(ctx, s.WAN, nil, func() {
-		file, err := fleetFile(s)
+		file, err := FleetFile(s)
 		if err != nil {
 			f.log.Error("cannot reload the --wan file; keeping the current conditions", "file", s.WAN, "error", err)
 			return
@@ -164,8 +165,8 @@ func (f *fleet) Follow(ctx context.Context, s node.Settings) error {
 
 func isPreset(name string) bool { return name == "uk" || name == "wide" }
 
-// fleetFile returns the network conditions that --wan selects for the sandbox's nodes.
-func fleetFile(s node.Settings) (f wan.File, err error) {
+// FleetFile returns the network conditions that --wan selects for the sandbox's nodes.
+func FleetFile(s node.Settings) (f wan.File, err error) {
 	nodes := map[string]wan.Place{}
 	var centres []string
 	for k := range s.Nodes {
@@ -275,13 +276,13 @@ func (f *fleet) fault(ctx context.Context, by *fleetNode, fault sandbox.Fault) e
 	case "heal":
 		f.Isolate(n, false)
 		n.requestFaults.Clear()
-		return n.disk.Set(labdisk.Faults{})
+		return n.disk.Set(diskfault.Faults{})
 	case "slow-disk":
 		delay := time.Duration(fault.Delay)
 		if delay <= 0 {
 			return fmt.Errorf("%w: delay: how much slower each fsync is, such as PT0.2S", sandbox.ErrFault)
 		}
-		if err := n.disk.Set(labdisk.Faults{FsyncDelay: labdisk.Duration(delay)}); err != nil {
+		if err := n.disk.Set(diskfault.Faults{FsyncDelay: diskfault.Duration(delay)}); err != nil {
 			return fmt.Errorf("%w: delay: %w", sandbox.ErrFault, err)
 		}
 		return nil
@@ -299,7 +300,7 @@ func (f *fleet) stop(ctx context.Context, n *fleetNode, itself bool) error {
 		return fmt.Errorf("%w: %s is stopped already", sandbox.ErrFault, n.settings.NodeID)
 	}
 	// A node that gives up on a slow shutdown keeps its directory locked, which only the end of a process would release.
-	if err := n.disk.Set(labdisk.Faults{}); err != nil {
+	if err := n.disk.Set(diskfault.Faults{}); err != nil {
 		return err
 	}
 	cancel()

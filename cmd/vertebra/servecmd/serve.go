@@ -78,7 +78,7 @@ file.`,
 	flags.Bool("lab-history", false, "testing only: accept invented accesses in the audit log")
 	addNodeFlags(flags, node.AccessStrict)
 	cmd.RunE = cli.WithExitStatus(func(cmd *cobra.Command, _ []string) error {
-		again := settingsReader(p, flags)
+		again := SettingsReader(p, flags)
 		s, err := NodeSettings(p, flags, false)
 		if err != nil {
 			return err
@@ -226,9 +226,9 @@ func nodeLogger(p *node.Runner, s *node.Settings) *slog.Logger {
 	return log
 }
 
-// settingsReader returns a function that rereads the settings of serve, keeping the original command-line flags. It must
+// SettingsReader returns a function that rereads the settings of serve, keeping the original command-line flags. It must
 // be called before the file and the environment are merged into flags.
-func settingsReader(p *node.Runner, flags *pflag.FlagSet) func() (node.Settings, error) {
+func SettingsReader(p *node.Runner, flags *pflag.FlagSet) func() (node.Settings, error) {
 	var typed []*pflag.Flag
 	flags.Visit(func(flag *pflag.Flag) { typed = append(typed, flag) }) // these take precedence, so they never change
 	return func() (node.Settings, error) {

@@ -12,7 +12,7 @@ import (
 	"vertebra/api/framework/txn"
 	"vertebra/api/server/audit"
 	"vertebra/api/server/backend"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
@@ -49,7 +49,7 @@ func anchorKey(log string) record.Key {
 // ReadAnchor returns the anchor of the named log, or false if it has none.
 func ReadAnchor(ctx context.Context, c backend.Cluster, log string) (a Anchor, found bool, err error) {
 	key := anchorKey(log)
-	err = backend.WithView(ctx, c, key.Subject, cluster.Freshness{}, func(v backend.View) (err error) {
+	err = backend.WithView(ctx, c, key.Subject, base.Freshness{}, func(v backend.View) (err error) {
 		a, _, found, err = backend.Read[Anchor](v, key)
 		return err
 	})
@@ -67,7 +67,7 @@ func secretKey() record.Key {
 // Secret returns the cluster's audit secret, from which other keys derive too. It never changes, so a stale replica can
 // supply it to a node that is cut off.
 func Secret(ctx context.Context, c backend.Cluster, random io.Reader) (known []byte, err error) {
-	view := backend.ViewFunc(c, cluster.Recent(24*time.Hour))
+	view := backend.ViewFunc(c, base.Recent(24*time.Hour))
 	err = view(ctx, secretKey().Subject, func(r record.Reader) error {
 		rec, _, err := r.Get(secretKey())
 		known = bytes.Clone(rec.Body)

@@ -14,7 +14,7 @@ import (
 	"vertebra/api/framework/txn"
 	"vertebra/api/server/audit"
 	"vertebra/api/server/backend"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
@@ -121,7 +121,7 @@ func putJSON(tx *txn.Tx, key record.Key, value any, postings ...record.Posting) 
 
 // readJSON reads a JSON record linearizably. It returns the zero value if there is none.
 func readJSON[T any](ctx context.Context, c backend.Cluster, key record.Key) (value T, err error) {
-	err = backend.WithView(ctx, c, key.Subject, cluster.Freshness{}, func(v backend.View) (err error) {
+	err = backend.WithView(ctx, c, key.Subject, base.Freshness{}, func(v backend.View) (err error) {
 		value, _, _, err = backend.Read[T](v, key)
 		return err
 	})

@@ -8,8 +8,9 @@ import (
 	"vertebra/api/framework/txn"
 	"vertebra/api/server/audit"
 	"vertebra/api/server/backend"
-	"vertebra/cluster"
 	"vertebra/cluster/background"
+	"vertebra/cluster/base"
+	"vertebra/cluster/jobs/jobapi"
 	"vertebra/storage/record"
 )
 
@@ -22,23 +23,26 @@ const (
 	sealRecheck = 24 * time.Hour
 )
 
+// PostponeFunc moves a record's timer, and changes nothing else.
+type PostponeFunc func(tx *txn.Tx, key record.Key, until time.Time) error
+
 // Timers returns the timer rule of expired blocks.
-func Timers() map[record.Table]cluster.TimerFunc {
+func Timers(postpone PostponeFunc) map[record.Table]jobapi.TimerFunc {
 	rule := func(v record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
-		return txn.Run(v, key.Subject, func(tx *txn.Tx) error { return expireBlock(tx, key, now) })
+		return txn.Run(v, key.Subject, func(tx *txn.Tx) error { return expireBlock(tx, key, now, postpone) })
 	}
-	return map[record.Table]cluster.TimerFunc{record.AuditBlocks: rule}
+	return map[record.Table]jobapi.TimerFunc{record.AuditBlocks: rule}
 }
 
 // expireBlock deletes a block only if a release before 0.5 wrote it, and its home has yet to start sealing
 // blocks. Any other expires with its volume, which heeds the cluster's period and legal holds.
-func expireBlock(tx *txn.Tx, key record.Key, now time.Time) error {
+func expireBlock(tx *txn.Tx, key record.Key, now time.Time, postpone PostponeFunc) error {
 	block, _, err := tx.Get(key)
 	if err != nil {
 		return err
 	}
 	if signed := len(block.Attributes) > 0; signed || tx.Version(chainKey(key.Subject, sealRest)) != 0 {
-		return backend.Postpone(tx, key, now.Add(sealRecheck))
+		return postpone(tx, key, now.Add(sealRecheck))
 	}
 	tx.Delete(key)
 	return nil
@@ -58,7 +62,7 @@ func (k *Keeper) reprieve(ctx context.Context, keys *audit.Keys, link record.Key
 	}
 	var stored storedVolume
 	number, _ := linkNumber(link.Rest)
-	err = backend.WithView(ctx, k.Cluster, link.Subject, cluster.Freshness{}, func(v backend.View) (err error) {
+	err = backend.WithView(ctx, k.Cluster, link.Subject, base.Freshness{}, func(v backend.View) (err error) {
 		stored, err = readVolume(v, keys, link.Subject, number)
 		return err
 	})
@@ -82,7 +86,7 @@ func (k *Keeper) reprieve(ctx context.Context, keys *audit.Keys, link record.Key
 
 // expiryJob returns the job for a volume's link that is due. The first run records the expiry and deletes the volume
 // from the store. If it had moved, a second run deletes its object, to which nothing refers by then.
-func (k *Keeper) expiryJob(v record.Reader, key record.Key) (cluster.Job, error) {
+func (k *Keeper) expiryJob(v record.Reader, key record.Key) (jobapi.Job, error) {
 	rec, _, err := v.Get(key)
 	if err != nil {
 		return nil, err
@@ -91,7 +95,7 @@ func (k *Keeper) expiryJob(v record.Reader, key record.Key) (cluster.Job, error)
 	if err != nil {
 		return nil, err
 	}
-	return func(ctx context.Context) cluster.TimerFunc {
+	return func(ctx context.Context) jobapi.TimerFunc {
 		keys, failed := clusterKeys(ctx, k.Cluster)
 		var until time.Time
 		if failed == nil && state.Expiry != 0 {

@@ -13,7 +13,7 @@ import (
 	"vertebra/api/framework/people"
 	"vertebra/api/server/audit"
 	"vertebra/api/server/backend"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
@@ -52,7 +52,7 @@ func (a *Archive) Numbers(ctx context.Context, person record.Subject) ([]record.
 	if person == "" {
 		return []record.Subject{""}, nil
 	}
-	numbers, err := backend.ViewFunc(a.Cluster, cluster.Freshness{}).Numbers(ctx, fhir.Number(person))
+	numbers, err := backend.ViewFunc(a.Cluster, base.Freshness{}).Numbers(ctx, fhir.Number(person))
 	if err != nil && !errors.Is(err, people.ErrCircle) { // accesses to numbers in a merge cycle still count
 		return nil, err
 	}
@@ -69,7 +69,7 @@ func (a *Archive) each(ctx context.Context, q audit.Query, numbers []record.Subj
 	for _, n := range numbers {
 		q.Person = n
 		err := r.eachBlock(ctx, &q, func(blocks []audit.FoundBlock) error { return r.eachMatch(ctx, &q, blocks, yield) })
-		if errors.Is(err, cluster.ErrTooBroad) { // the default error text is meant for patient searches
+		if errors.Is(err, base.ErrTooBroad) { // the default error text is meant for patient searches
 			return errTooBroad()
 		}
 		if err != nil {
@@ -163,7 +163,7 @@ func (a *Archive) searchRange(
 	if err == nil {
 		return yield(blocks)
 	}
-	if !errors.Is(err, cluster.ErrTooBroad) || to.Sub(from) <= shortestSpan {
+	if !errors.Is(err, base.ErrTooBroad) || to.Sub(from) <= shortestSpan {
 		return err
 	}
 	middle := a.divide(from, to)
@@ -173,7 +173,7 @@ func (a *Archive) searchRange(
 	return a.searchRange(middle.Add(time.Second), to, search, yield)
 }
 
-// blocksWithin returns the blocks that end in [from, to] in time order, or cluster.ErrTooBroad if there are too many
+// blocksWithin returns the blocks that end in [from, to] in time order, or base.ErrTooBroad if there are too many
 // for one search. If home is empty, it searches all homes. It reads the volumes second, so that it finds a block that
 // is sealed meanwhile.
 func (r *reader) blocksWithin(
@@ -213,9 +213,9 @@ func (a *Archive) storedWithin(
 	defer cancel()
 	query := q.BlockSearch(from, to, maxSearchBlocks)
 	query.Slots = audit.SlotOf(home)
-	found, err := a.Cluster.Search(ctx, query, cluster.Freshness{})
+	found, err := a.Cluster.Search(ctx, query, base.Freshness{})
 	if err == nil && found.TooMany {
-		err = cluster.ErrTooBroad
+		err = base.ErrTooBroad
 	}
 	if err != nil {
 		return nil, err

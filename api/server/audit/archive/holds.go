@@ -10,8 +10,8 @@ import (
 	"vertebra/api/framework/service"
 	"vertebra/api/server/audit"
 	"vertebra/api/server/backend"
-	"vertebra/cluster"
 	"vertebra/cluster/background"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 	"vertebra/storage/record/prefetch"
 )
@@ -65,7 +65,7 @@ func (k *Keeper) isAnyHeld(ctx context.Context, home record.Subject, patients []
 		return err
 	}
 	var elsewhere []record.Subject
-	err := backend.WithView(ctx, k.Cluster, home, cluster.Freshness{}, func(v backend.View) error {
+	err := backend.WithView(ctx, k.Cluster, home, base.Freshness{}, func(v backend.View) error {
 		for _, patient := range patients {
 			if !v.Covers(patient) {
 				elsewhere = append(elsewhere, patient)
@@ -79,7 +79,7 @@ func (k *Keeper) isAnyHeld(ctx context.Context, home record.Subject, patients []
 		return held.Load(), err
 	}
 	ctx = prefetch.With(ctx, &prefetch.Hint{Keys: []record.Key{people.HoldsKey("")}})
-	view := backend.ViewFunc(k.Cluster, cluster.Freshness{})
+	view := backend.ViewFunc(k.Cluster, base.Freshness{})
 	err = service.Parallel(ctx, len(elsewhere), parallelHolds, func(ctx context.Context, i int) error {
 		return view(ctx, elsewhere[i], func(r record.Reader) error { return check(r, elsewhere[i]) })
 	})

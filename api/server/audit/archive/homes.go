@@ -11,7 +11,7 @@ import (
 	"vertebra/api/framework/txn"
 	"vertebra/api/server/audit"
 	"vertebra/api/server/backend"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
@@ -143,7 +143,7 @@ func (a *Archive) homeCounts(ctx context.Context) (counts []int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	key := homeCountsKey()
-	err = backend.WithView(ctx, a.Cluster, key.Subject, cluster.Freshness{}, func(v backend.View) error {
+	err = backend.WithView(ctx, a.Cluster, key.Subject, base.Freshness{}, func(v backend.View) error {
 		rec, _, err := v.Get(key)
 		if err != nil {
 			return err

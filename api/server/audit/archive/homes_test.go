@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"vertebra/api/adapter"
 	"vertebra/api/server/apitest"
 	"vertebra/api/server/audit"
 	"vertebra/api/server/audit/archive"
@@ -16,6 +17,7 @@ import (
 	"vertebra/cluster"
 	"vertebra/cluster/backup"
 	backups "vertebra/cluster/backup/archive"
+	"vertebra/cluster/base"
 	"vertebra/cluster/clustertest"
 	"vertebra/storage/record"
 )
@@ -78,7 +80,7 @@ func checkAccesses(t *testing.T, over backend.Cluster, want int) {
 func homesInUse(t *testing.T, over backend.Cluster) []record.Subject {
 	t.Helper()
 	q := new(audit.Query).BlockSearch(time.Unix(0, 0), over.Now().Add(time.Hour), 10_000)
-	found, err := over.Search(t.Context(), q, cluster.Freshness{})
+	found, err := over.Search(t.Context(), q, base.Freshness{})
 	clustertest.NoError(t, err)
 	homes := map[record.Subject]bool{}
 	for _, match := range found.Matches {
@@ -98,14 +100,14 @@ func TestHomesFollowTheShards(t *testing.T) {
 		ship := func(reader *cluster.Node, wantHomes, wantShards int) {
 			t.Helper()
 			clustertest.Pause(t, 5*time.Second)
-			s := &archive.Shipper{Cluster: backend.Node{Node: n}, Log: log, Keep: time.Hour,
+			s := &archive.Shipper{Cluster: adapter.Node{Node: n}, Log: log, Keep: time.Hour,
 				Logger: slog.New(slog.DiscardHandler)}
 			if accessAll(t, s, n.Now()) != nil {
 				clustertest.Until(t, "the round is shipped", func() bool { _, err := s.Round(t.Context()); return err == nil })
 			}
 			rounds++
-			checkAccesses(t, backend.Node{Node: reader}, rounds)
-			homes, shards := homesInUse(t, s.Cluster), map[cluster.ShardID]bool{}
+			checkAccesses(t, adapter.Node{Node: reader}, rounds)
+			homes, shards := homesInUse(t, s.Cluster), map[base.ShardID]bool{}
 			for _, home := range homes {
 				shards[n.Shard(home)] = true
 			}
@@ -204,7 +206,7 @@ func TestEachHomeIndexesItsOwnBlocks(t *testing.T) {
 				idle++
 			}
 		}
-		clustertest.NoError(t, backend.WithView(t.Context(), over, home, cluster.Freshness{}, func(v backend.View) error {
+		clustertest.NoError(t, backend.WithView(t.Context(), over, home, base.Freshness{}, func(v backend.View) error {
 			index, _, _, err := backend.Read[audit.PeopleIndex](v, audit.IndexKey(home))
 			for _, run := range index.Runs {
 				places += run.Places

@@ -11,7 +11,8 @@ import (
 	"vertebra/api/framework/txn"
 	"vertebra/api/server/audit"
 	"vertebra/api/server/backend"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
+	"vertebra/cluster/jobs/jobapi"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
@@ -43,12 +44,12 @@ type Indexer struct {
 	mu sync.Mutex // held during a step
 }
 
-// Due is the cluster.TimerTask of record.AuditIndexes.
-func (x *Indexer) Due(_ record.Reader, key record.Key, _ time.Time) (cluster.Job, error) {
+// Due is the jobapi.TimerTask of record.AuditIndexes.
+func (x *Indexer) Due(_ record.Reader, key record.Key, _ time.Time) (jobapi.Job, error) {
 	if !x.mu.TryLock() {
-		return nil, cluster.ErrLater
+		return nil, jobapi.ErrLater
 	}
-	return func(ctx context.Context) cluster.TimerFunc {
+	return func(ctx context.Context) jobapi.TimerFunc {
 		defer x.mu.Unlock()
 		sizes := audit.DefaultStepSizes
 		if x.Speedup > 1 {
@@ -92,7 +93,7 @@ func fenceKey(home record.Subject) record.Key {
 
 // IndexStep runs one step of a home's index. Commit it with Finish.
 func IndexStep(ctx context.Context, over backend.Cluster, home record.Subject, sizes audit.StepSizes, log *slog.Logger) (*PendingStep, error) {
-	view, err := over.View(ctx, home, cluster.Freshness{})
+	view, err := over.View(ctx, home, base.Freshness{})
 	if err != nil {
 		return nil, err
 	}
@@ -115,7 +116,7 @@ func IndexStep(ctx context.Context, over backend.Cluster, home record.Subject, s
 	s.index.Chained = true
 	find := finder(ctx, over, home, new(audit.Query).BlockSearch)
 	sealed := func(from, to int64) (found bool, err error) {
-		err = backend.WithView(ctx, over, home, cluster.Freshness{}, func(v backend.View) error {
+		err = backend.WithView(ctx, over, home, base.Freshness{}, func(v backend.View) error {
 			for each, err := range volumesWithin(v, home, from, to) {
 				if found = err == nil && each.manifest[0].First <= to; found || err != nil {
 					return err
@@ -144,8 +145,8 @@ func finder(ctx context.Context, over backend.Cluster, home record.Subject,
 	return func(from, to time.Time, limit int) ([]audit.FoundBlock, bool, error) {
 		q := search(from, to, limit)
 		q.Slots = audit.SlotOf(home)
-		found, err := over.Search(ctx, q, cluster.Freshness{})
-		if errors.Is(err, cluster.ErrTooBroad) {
+		found, err := over.Search(ctx, q, base.Freshness{})
+		if errors.Is(err, base.ErrTooBroad) {
 			return nil, false, nil
 		}
 		if err != nil {
@@ -240,7 +241,7 @@ func (a *Archive) indexedBlocks(
 ) (of indexResult, err error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	view, err := a.Cluster.View(ctx, home, cluster.Freshness{})
+	view, err := a.Cluster.View(ctx, home, base.Freshness{})
 	if err != nil {
 		return of, err
 	}

@@ -11,8 +11,8 @@ import (
 	"vertebra/api/framework/txn"
 	"vertebra/api/server/audit"
 	"vertebra/api/server/backend"
-	"vertebra/cluster"
 	"vertebra/cluster/background"
+	"vertebra/cluster/base"
 	"vertebra/cluster/placement"
 	"vertebra/storage/record"
 )
@@ -72,7 +72,7 @@ func (k *Keeper) move(ctx context.Context, home record.Subject, p *moveProgress)
 	}
 	for began, n := time.Now(), 0; n < moveLinks && time.Since(began) < moveTime; n++ {
 		var next storedVolume
-		err := backend.WithView(ctx, k.Cluster, home, cluster.Freshness{}, func(v backend.View) (err error) {
+		err := backend.WithView(ctx, k.Cluster, home, base.Freshness{}, func(v backend.View) (err error) {
 			next, err = readVolume(v, keys, home, p.Through+1)
 			return err
 		})

@@ -15,8 +15,8 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/server/audit"
 	"vertebra/api/server/audit/archive"
-	"vertebra/cluster"
 	backups "vertebra/cluster/backup/archive"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
@@ -65,7 +65,7 @@ func TestQueriesDoNotChangeAsEntriesMove(t *testing.T) {
 func TestRepeatedRoundIsNotStoredAgain(t *testing.T) {
 	r := newSealedRig(t)
 	check(t, r.shipper.Log.Append(variedAccess(r.rng, r.over.Time, homePatient(0))))
-	r.over.Applied = func(record.Mutation) error { return cluster.ErrOutcomeUnknown }
+	r.over.Applied = func(record.Mutation) error { return base.ErrOutcomeUnknown }
 	if _, err := r.shipper.Round(t.Context()); err == nil {
 		t.Fatal("the round finished")
 	}

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"vertebra/api/server/audit"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
@@ -53,7 +53,7 @@ func (a *Archive) Newest(ctx context.Context, q audit.Query, numbers []record.Su
 			switch {
 			case errors.Is(err, errEnough):
 				return since, nil
-			case errors.Is(err, cluster.ErrTooBroad):
+			case errors.Is(err, base.ErrTooBroad):
 				return since, errTooBroad()
 			case err != nil:
 				return since, err
@@ -146,7 +146,7 @@ func (w *newestWalk) search(ctx context.Context, from, to time.Time, known block
 		}
 		began := time.Now()
 		blocks, err := w.reader.blocksWithin(ctx, w.home, &w.question, first, to)
-		if errors.Is(err, cluster.ErrTooBroad) && to.Sub(first) > shortestSpan {
+		if errors.Is(err, base.ErrTooBroad) && to.Sub(first) > shortestSpan {
 			span, fits = min(to.Sub(first)/4, firstSpan), 0
 			continue
 		}

@@ -9,7 +9,7 @@ import (
 
 	"vertebra/api/server/audit"
 	"vertebra/api/server/backend"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/consensus/pacing"
 )
 
@@ -29,9 +29,9 @@ func OpenLog(ctx context.Context, c backend.Cluster, o audit.Options) (*audit.Lo
 		} else if log, err = audit.Open(o); err == nil {
 			return log, nil
 		}
-		var retry *cluster.RetryError
+		var retry *base.RetryError
 		full := errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
-		if !full && !errors.As(err, &retry) && !errors.Is(err, cluster.ErrOutcomeUnknown) {
+		if !full && !errors.As(err, &retry) && !errors.Is(err, base.ErrOutcomeUnknown) {
 			return nil, err
 		}
 		pause := 200 * time.Millisecond

@@ -15,7 +15,7 @@ import (
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/service"
 	"vertebra/api/server/audit"
-	backups "vertebra/cluster/backup/archive"
+	"vertebra/cluster/backup/objstore"
 	"vertebra/storage/record"
 )
 
@@ -112,7 +112,7 @@ func (a *Archive) servePlan(ctx context.Context, _ url.Values, body io.Reader) (
 	if err := service.DecodeOperation(body, &change); err != nil {
 		return nil, err
 	}
-	if location, err := backups.Normalize(change.Location); err == nil { // an invalid one may contain credentials
+	if location, err := objstore.Normalize(change.Location); err == nil { // an invalid one may contain credentials
 		service.AdminAudit(ctx).SetTarget(location)
 	} else if change.Off {
 		service.AdminAudit(ctx).SetTarget("off")

@@ -11,7 +11,7 @@ import (
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/api/server/backend"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/cluster/placement"
 	"vertebra/storage/record"
 )
@@ -42,7 +42,7 @@ func (k *Keeper) Problems() []placement.Problem {
 // period returns the cluster's period for audit entries, and updates the status if the nodes' settings differ.
 func (k *Keeper) period(ctx context.Context) (time.Duration, error) {
 	var p service.AuditPeriod
-	err := backend.WithView(ctx, k.Cluster, record.ControlPrefix, cluster.Freshness{}, func(v backend.View) (err error) {
+	err := backend.WithView(ctx, k.Cluster, record.ControlPrefix, base.Freshness{}, func(v backend.View) (err error) {
 		p, err = service.AuditPeriodOf(v, backend.NodeIDs(k.Cluster))
 		return err
 	})

@@ -19,7 +19,7 @@ import (
 	"vertebra/api/framework/txn"
 	"vertebra/api/server/audit"
 	"vertebra/api/server/backend"
-	backups "vertebra/cluster/backup/archive"
+	"vertebra/cluster/backup/objstore"
 	"vertebra/cluster/placement"
 	"vertebra/storage/record"
 )
@@ -30,8 +30,8 @@ type Destinations interface {
 	ClusterID(ctx context.Context) (string, error)
 	// CheckShared returns the canonical form of a location, once every live node has read what this node wrote there.
 	CheckShared(ctx context.Context, location string) (string, error)
-	// OpenUnencrypted returns an archive that does not use the node's keys.
-	OpenUnencrypted(location string) (*backups.Archive, error)
+	// OpenAudit returns the audit folder with the given ID at a location. Its objects do not use the node's keys.
+	OpenAudit(location, id string) (objstore.Folder, error)
 }
 
 // Plan is the cluster's setting for moving old entries. The zero value moves nothing.
@@ -150,15 +150,11 @@ func (o *Objects) Problems() (problems []placement.Problem) {
 }
 
 // open returns a place's folder without accessing it.
-func (o *Objects) open(p Place) (backups.AuditFolder, error) {
+func (o *Objects) open(p Place) (objstore.Folder, error) {
 	if o == nil || o.Destinations == nil {
-		return backups.AuditFolder{}, errNoDestinations
+		return nil, errNoDestinations
 	}
-	a, err := o.Destinations.OpenUnencrypted(p.Location)
-	if err != nil {
-		return backups.AuditFolder{}, err
-	}
-	return a.Audit(p.ID), nil
+	return o.Destinations.OpenAudit(p.Location, p.ID)
 }
 
 // get reads one object of a place.
@@ -182,10 +178,10 @@ func (o *Objects) readPages(ctx context.Context, keys *audit.Keys, p Place, name
 }
 
 // isLost reports whether an error of readPages means that the object is missing or corrupt.
-func isLost(err error) bool { return backups.IsDamage(err) || errors.Is(err, audit.ErrCorrupt) }
+func isLost(err error) bool { return objstore.IsDamage(err) || errors.Is(err, audit.ErrCorrupt) }
 
 // reach returns a place's folder if its marker can be read, and updates the status accordingly.
-func (o *Objects) reach(ctx context.Context, p Place) (backups.AuditFolder, error) {
+func (o *Objects) reach(ctx context.Context, p Place) (objstore.Folder, error) {
 	folder, err := o.open(p)
 	if err != nil {
 		return folder, err
@@ -304,7 +300,7 @@ func (o *Objects) prepare(ctx context.Context, plan Plan, location, id string) (
 		p.Location = location
 		if _, err := o.get(ctx, p, markerName); err == nil {
 			there = append(there, p)
-		} else if !errors.Is(err, backups.ErrMissing) {
+		} else if !errors.Is(err, objstore.ErrMissing) {
 			return nil, err
 		}
 	}

@@ -12,8 +12,9 @@ import (
 	"vertebra/api/framework/txn"
 	"vertebra/api/server/audit"
 	"vertebra/api/server/backend"
-	"vertebra/cluster"
 	"vertebra/cluster/background"
+	"vertebra/cluster/base"
+	"vertebra/cluster/jobs/jobapi"
 	"vertebra/cluster/placement"
 	"vertebra/storage/record"
 )
@@ -69,8 +70,8 @@ func NewKeeper(c backend.Cluster, o *Objects, retention func() time.Duration, lo
 	}
 }
 
-// Due is the cluster.TimerTask of record.AuditChains.
-func (k *Keeper) Due(v record.Reader, key record.Key, _ time.Time) (cluster.Job, error) {
+// Due is the jobapi.TimerTask of record.AuditChains.
+func (k *Keeper) Due(v record.Reader, key record.Key, _ time.Time) (jobapi.Job, error) {
 	switch key.Rest {
 	case sealRest:
 		return timerJob(k, k.sealing, v, key, k.seal)
@@ -83,7 +84,7 @@ func (k *Keeper) Due(v record.Reader, key record.Key, _ time.Time) (cluster.Job,
 // timerJob returns a job that runs one step of a home's recurring work, and stores its progress in the timer's record.
 // A step reports whether more work is ready. Its progress must be valid even if it fails.
 func timerJob[P any](k *Keeper, turn chan struct{}, v record.Reader, key record.Key,
-	step func(context.Context, record.Subject, *P) (bool, error)) (cluster.Job, error) {
+	step func(context.Context, record.Subject, *P) (bool, error)) (jobapi.Job, error) {
 	progress, _, _, err := backend.Read[P](v, key)
 	if err != nil {
 		return nil, err
@@ -103,7 +104,7 @@ func timerJob[P any](k *Keeper, turn chan struct{}, v record.Reader, key record.
 		}
 		return k.Objects.Speedup.shorten(checkEvery)
 	}
-	return func(ctx context.Context) cluster.TimerFunc {
+	return func(ctx context.Context) jobapi.TimerFunc {
 		delay := run(ctx)
 		return func(v record.Reader, _ record.Key, now time.Time) (record.Mutation, error) {
 			return txn.Run(v, key.Subject, func(tx *txn.Tx) error {
@@ -307,7 +308,7 @@ func (s *sealRun) sealVolume(ctx context.Context, blocks []audit.FoundBlock) (re
 	var builder audit.VolumeBuilder
 	var packed []record.Key
 	rest = blocks
-	err = backend.WithView(ctx, s.Cluster, s.home, cluster.Freshness{}, func(v backend.View) error {
+	err = backend.WithView(ctx, s.Cluster, s.home, base.Freshness{}, func(v backend.View) error {
 		for ; len(rest) > 0; rest = rest[1:] {
 			rec, found, err := v.Get(rest[0].Key)
 			if err != nil {

@@ -12,13 +12,14 @@ import (
 	"testing"
 	"time"
 
+	"vertebra/api/adapter"
 	"vertebra/api/server/audit"
 	"vertebra/api/server/audit/archive"
-	"vertebra/api/server/backend"
 	"vertebra/cluster"
 	"vertebra/cluster/backup"
 	backups "vertebra/cluster/backup/archive"
 	"vertebra/cluster/clustertest"
+	"vertebra/cluster/jobs/jobapi"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/versions"
 	"vertebra/storage/record"
@@ -31,24 +32,24 @@ type keepingNode struct {
 }
 
 func (n *keepingNode) configure(c *cluster.Config) {
-	task := func(of func(*keeping) cluster.TimerTask) cluster.TimerTask {
-		return func(v record.Reader, key record.Key, now time.Time) (cluster.Job, error) {
+	task := func(of func(*keeping) jobapi.TimerTask) jobapi.TimerTask {
+		return func(v record.Reader, key record.Key, now time.Time) (jobapi.Job, error) {
 			if k := n.Load(); k != nil {
 				return of(k)(v, key, now)
 			}
-			return nil, cluster.ErrLater
+			return nil, jobapi.ErrLater
 		}
 	}
-	c.Queries[audit.QueryBlocks], c.Timers = audit.DecodeBlockSearch, archive.Timers()
-	c.Tasks = map[record.Table]cluster.TimerTask{
-		record.AuditIndexes: task(func(k *keeping) cluster.TimerTask { return k.indexer.Due }),
-		record.AuditChains:  task(func(k *keeping) cluster.TimerTask { return k.keeper.Due }),
+	c.Queries[audit.QueryBlocks], c.Timers = audit.DecodeBlockSearch, archive.Timers(adapter.Postpone)
+	c.Tasks = map[record.Table]jobapi.TimerTask{
+		record.AuditIndexes: task(func(k *keeping) jobapi.TimerTask { return k.indexer.Due }),
+		record.AuditChains:  task(func(k *keeping) jobapi.TimerTask { return k.keeper.Due }),
 	}
 }
 
 func (n *keepingNode) started(node *cluster.Node) *keeping {
 	n.Node = node
-	k := newKeeping(backend.Node{Node: node}, node.Backups().Destinations())
+	k := newKeeping(adapter.Node{Node: node}, node.Backups().Destinations())
 	k.keeper.Retention = func() time.Duration { return time.Hour } // each test's shippers decide
 	n.Store(k)
 	return n.Load()

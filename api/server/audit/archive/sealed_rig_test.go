@@ -17,8 +17,10 @@ import (
 	"vertebra/api/server/audit"
 	"vertebra/api/server/audit/archive"
 	"vertebra/api/server/backend"
-	"vertebra/cluster"
 	backups "vertebra/cluster/backup/archive"
+	"vertebra/cluster/backup/objstore"
+	"vertebra/cluster/base"
+	"vertebra/cluster/jobs/jobapi"
 	"vertebra/cluster/placement"
 	"vertebra/storage/record"
 )
@@ -155,12 +157,15 @@ func (d *fakeDestinations) CheckShared(_ context.Context, location string) (stri
 	return location, nil
 }
 
-func (d *fakeDestinations) OpenUnencrypted(location string) (*backups.Archive, error) {
+func (d *fakeDestinations) OpenAudit(location, id string) (objstore.Folder, error) {
 	a, err := backups.Open(location, nil)
-	if err == nil && d.wrap != nil {
+	if err != nil {
+		return nil, err
+	}
+	if d.wrap != nil {
 		a = a.WithStore(d.wrap)
 	}
-	return a, err
+	return a.Audit(id), nil
 }
 
 // sealedRig is a cluster in memory whose timers run only when a test says so.
@@ -195,9 +200,9 @@ func (r *sealedRig) ship(blocks int, step time.Duration) {
 }
 
 // fire runs the timer of a record, if the record exists.
-func (r *sealedRig) fire(task cluster.TimerTask, key record.Key) {
+func (r *sealedRig) fire(task jobapi.TimerTask, key record.Key) {
 	r.t.Helper()
-	v := must(r.over.View(r.t.Context(), key.Subject, cluster.Freshness{}))
+	v := must(r.over.View(r.t.Context(), key.Subject, base.Freshness{}))
 	if _, found, _ := v.Get(key); !found {
 		return
 	}
@@ -228,7 +233,7 @@ func (r *sealedRig) moveAll() {
 
 // records returns the home's records in a table, in order.
 func (r *sealedRig) records(table record.Table) (all []record.Record) {
-	for rec, err := range must(r.over.View(r.t.Context(), home, cluster.Freshness{})).Scan(home, table) {
+	for rec, err := range must(r.over.View(r.t.Context(), home, base.Freshness{})).Scan(home, table) {
 		check(r.t, err)
 		rec.Body, rec.Attributes = slices.Clone(rec.Body), slices.Clone(rec.Attributes)
 		all = append(all, rec)

@@ -15,7 +15,7 @@ import (
 	"vertebra/api/server/apitest"
 	"vertebra/api/server/audit"
 	"vertebra/api/server/audit/archive"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/lab/property"
 	"vertebra/storage/record"
 )
@@ -53,9 +53,9 @@ func newFailingShards() *failingShards {
 }
 
 func (c *failingShards) Update(ctx context.Context, subject record.Subject, id record.RequestID,
-	rule func(record.Reader) (record.Mutation, error)) (cluster.TxnResult, error) {
+	rule func(record.Reader) (record.Mutation, error)) (base.TxnResult, error) {
 	if control := subject.Slot() == record.ControlSlot; control && c.down[0] || !control && c.down[c.Shard(subject)] {
-		return cluster.TxnResult{}, cluster.ErrUnavailable
+		return base.TxnResult{}, base.ErrUnavailable
 	}
 	return c.manyShards.Update(ctx, subject, id, rule)
 }
@@ -86,7 +86,7 @@ func startShipper(t rapid.TB, over *failingShards, dir string) *archive.Shipper 
 }
 
 // logAccesses appends an entry for each of several patients, and adds their requests and shards to logged.
-func logAccesses(t rapid.TB, over *failingShards, l *audit.Log, logged map[string]cluster.ShardID) {
+func logAccesses(t rapid.TB, over *failingShards, l *audit.Log, logged map[string]base.ShardID) {
 	for range 8 {
 		e := apitest.AccessAt(time.Now())
 		e.Request, e.Subjects = fmt.Sprint(len(logged)), []record.Subject{record.Subject(fmt.Sprintf("9%09d", len(logged)*7919))}
@@ -101,7 +101,7 @@ func logAccesses(t rapid.TB, over *failingShards, l *audit.Log, logged map[strin
 // round. Segments are trimmed as early as possible.
 func TestShardsAreShippedIndependently(t *testing.T) {
 	property.Check(t, func(rt *rapid.T) {
-		over, dir, logged := newFailingShards(), filepath.Join(t.TempDir(), "audit"), map[string]cluster.ShardID{}
+		over, dir, logged := newFailingShards(), filepath.Join(t.TempDir(), "audit"), map[string]base.ShardID{}
 		s := startShipper(rt, over, dir)
 		defer func() { _ = s.Log.Close() }()
 		ship := func(*rapid.T) {

@@ -13,7 +13,7 @@ import (
 	"vertebra/api/server/apitest"
 	"vertebra/api/server/audit"
 	"vertebra/api/server/audit/archive"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/consensus/pacing"
 	"vertebra/storage/record"
 )
@@ -23,8 +23,8 @@ type plannedShards struct{ *apitest.Cluster }
 
 func (plannedShards) ShardCounts() (first, now int) { return 96, 96 }
 
-func (plannedShards) FirstShard(s record.Subject) cluster.ShardID {
-	return cluster.ShardID(int(s.Slot())*96/record.Slots + 1)
+func (plannedShards) FirstShard(s record.Subject) base.ShardID {
+	return base.ShardID(int(s.Slot())*96/record.Slots + 1)
 }
 
 // In simulated time, work takes no time, as on a machine with cores to spare. A write takes 93 ms, as from dc3 in

@@ -15,7 +15,7 @@ import (
 	"vertebra/api/server/apitest"
 	"vertebra/api/server/audit"
 	"vertebra/api/server/audit/archive"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
@@ -94,9 +94,9 @@ func TestShippingAfterARestart(t *testing.T) {
 	if err := l.Append(entries...); err != nil {
 		t.Fatal(err)
 	}
-	away := &apitest.Cluster{Time: time.Now(), Applied: func(record.Mutation) error { return cluster.ErrUnavailable }}
+	away := &apitest.Cluster{Time: time.Now(), Applied: func(record.Mutation) error { return base.ErrUnavailable }}
 	shipper := &archive.Shipper{Cluster: away, Log: l, Keep: time.Hour, Logger: slog.New(slog.DiscardHandler)}
-	if _, err := shipper.Round(t.Context()); !errors.Is(err, cluster.ErrUnavailable) {
+	if _, err := shipper.Round(t.Context()); !errors.Is(err, base.ErrUnavailable) {
 		t.Fatal(err)
 	}
 	if err := l.Close(); err != nil {
@@ -140,11 +140,11 @@ type manyShards struct {
 	shards int
 }
 
-func (c manyShards) Shard(s record.Subject) cluster.ShardID {
-	return cluster.ShardID(1 + int(s.Slot())*c.shards/record.Slots)
+func (c manyShards) Shard(s record.Subject) base.ShardID {
+	return base.ShardID(1 + int(s.Slot())*c.shards/record.Slots)
 }
 
-func (c manyShards) FirstShard(s record.Subject) cluster.ShardID { return c.Shard(s) }
+func (c manyShards) FirstShard(s record.Subject) base.ShardID { return c.Shard(s) }
 
 // Shipping writes a bounded number of raft entries per second, and its delay is proportional to the number of shards.
 func TestShippingToManyShards(t *testing.T) {

@@ -7,11 +7,12 @@ import (
 	"testing"
 	"time"
 
+	"vertebra/api/adapter"
 	"vertebra/api/server/apitest"
 	"vertebra/api/server/audit"
 	"vertebra/api/server/audit/archive"
-	"vertebra/api/server/backend"
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/index"
 	"vertebra/lab/testenv"
 	"vertebra/storage/record"
@@ -31,7 +32,7 @@ func TestAccessesAreFoundAcrossASplit(t *testing.T) {
 		t.Helper()
 		testenv.Eventually(t, "the node makes progress", done)
 	}
-	over, log := backend.Node{Node: node}, apitest.OpenLog(t, apitest.Files{}, filepath.Join(t.TempDir(), "audit"))
+	over, log := adapter.Node{Node: node}, apitest.OpenLog(t, apitest.Files{}, filepath.Join(t.TempDir(), "audit"))
 	shipper := &archive.Shipper{Cluster: over, Log: log, Keep: time.Hour, Logger: slog.New(slog.DiscardHandler)}
 	people := make([]record.Subject, 8)
 	access := func() {
@@ -49,7 +50,7 @@ func TestAccessesAreFoundAcrossASplit(t *testing.T) {
 	until(func() bool { _, err := node.SplitShard(t.Context(), 1); return err == nil })
 	until(func() bool { return len(node.Table().Shards()) == 3 && node.Ready(t.Context()) == nil })
 	access()
-	halves := map[cluster.ShardID]bool{}
+	halves := map[base.ShardID]bool{}
 	for i, person := range people {
 		halves[node.Shard(person)] = true
 		found, asked := 0, audit.Query{From: time.Now().Add(-time.Hour), To: time.Now()}

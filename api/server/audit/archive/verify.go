@@ -13,8 +13,8 @@ import (
 
 	"vertebra/api/server/audit"
 	"vertebra/api/server/backend"
-	"vertebra/cluster"
-	backups "vertebra/cluster/backup/archive"
+	"vertebra/cluster/backup/objstore"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
@@ -164,7 +164,7 @@ func (c *verifier) checkHome(ctx context.Context, witnessed End) error {
 	if err != nil {
 		return err
 	}
-	err = backend.WithView(ctx, c.Cluster, c.home, cluster.Freshness{}, func(v backend.View) error {
+	err = backend.WithView(ctx, c.Cluster, c.home, base.Freshness{}, func(v backend.View) error {
 		return c.checkEnds(v, anchor, witnessed)
 	})
 	if err != nil {
@@ -221,7 +221,7 @@ func (c *verifier) scan(
 ) error {
 	for more := true; more; {
 		more = false
-		err := backend.WithView(ctx, c.Cluster, c.home, cluster.Freshness{}, func(v backend.View) error {
+		err := backend.WithView(ctx, c.Cluster, c.home, base.Freshness{}, func(v backend.View) error {
 			n := 0
 			for rec, err := range v.ScanFrom(c.home, table, from) {
 				if n++; err == nil && n > recordsPerView {
@@ -277,7 +277,7 @@ func (c *verifier) checkChain(ctx context.Context) error {
 	var previous End
 	for more := true; more; {
 		var volumes []storedVolume
-		err := backend.WithView(ctx, c.Cluster, c.home, cluster.Freshness{}, func(v backend.View) (err error) {
+		err := backend.WithView(ctx, c.Cluster, c.home, base.Freshness{}, func(v backend.View) (err error) {
 			volumes, more, err = c.nextLinks(v, &previous)
 			return err
 		})
@@ -369,7 +369,7 @@ func (c *verifier) checkObject(ctx context.Context, s *storedVolume) (fault stri
 		return "its archive is not known", nil
 	}
 	object, err := c.Objects.get(ctx, place, s.state.Object)
-	if backups.IsUnreadable(err) {
+	if objstore.IsUnreadable(err) {
 		if _, away := c.Objects.reach(ctx, place); away != nil {
 			return "", away
 		}
@@ -387,7 +387,7 @@ func (c *verifier) checkObject(ctx context.Context, s *storedVolume) (fault stri
 
 // objectFault describes an unreadable object, unless its volume has expired since its manifest was read.
 func (c *verifier) objectFault(ctx context.Context, s *storedVolume, p Place, cause error) (fault string, err error) {
-	err = backend.WithView(ctx, c.Cluster, c.home, cluster.Freshness{}, func(v backend.View) error {
+	err = backend.WithView(ctx, c.Cluster, c.home, base.Freshness{}, func(v backend.View) error {
 		_, kept, err := v.Get(manifestKey(c.home, s.Latest, s.Number))
 		if kept {
 			fault = fmt.Sprintf("its object in %s was removed or changed: %v", p.Location, cause)

@@ -11,8 +11,8 @@ import (
 
 	"vertebra/api/server/audit"
 	"vertebra/api/server/backend"
-	"vertebra/cluster"
-	backups "vertebra/cluster/backup/archive"
+	"vertebra/cluster/backup/objstore"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
@@ -28,7 +28,7 @@ func decodeOrZero[T any](body []byte) (value T) {
 
 // eachPlace calls check for every place that can be read. An unreadable place is only noted, because checkChain has
 // failed already if the period needs it.
-func (c *verifier) eachPlace(ctx context.Context, check func(p Place, f backups.AuditFolder, own bool) error) error {
+func (c *verifier) eachPlace(ctx context.Context, check func(p Place, f objstore.Folder, own bool) error) error {
 	plan, err := readJSON[Plan](ctx, c.Cluster, planKey())
 	if err != nil || len(plan.Places) == 0 {
 		return err
@@ -53,20 +53,20 @@ func (c *verifier) eachPlace(ctx context.Context, check func(p Place, f backups.
 }
 
 // list returns the children of a folder, without the drafts of unfinished writes.
-func list(ctx context.Context, folder backups.AuditFolder, name string) ([]backups.Item, error) {
+func list(ctx context.Context, folder objstore.Folder, name string) ([]objstore.Item, error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	items, err := folder.List(ctx, name)
 	if err != nil {
 		return nil, archiveError{fmt.Errorf("cannot list the audit archive: %w", err)}
 	}
-	return slices.DeleteFunc(items, func(i backups.Item) bool { return strings.HasPrefix(i.Name, ".") }), nil
+	return slices.DeleteFunc(items, func(i objstore.Item) bool { return strings.HasPrefix(i.Name, ".") }), nil
 }
 
 // checkListings checks that each of the home's objects belongs to a link. That also reveals a chain that has lost its
 // end together with its anchor.
 func (c *verifier) checkListings(ctx context.Context) error {
-	return c.eachPlace(ctx, func(p Place, folder backups.AuditFolder, own bool) error {
+	return c.eachPlace(ctx, func(p Place, folder objstore.Folder, own bool) error {
 		groups, err := list(ctx, folder, homeFolder(c.home))
 		if err != nil {
 			return err
@@ -101,7 +101,7 @@ func (c *verifier) checkListings(ctx context.Context) error {
 
 // checkNames checks the names of some objects, and counts those that only the place's own cluster may still need.
 func (c *verifier) checkNames(ctx context.Context, p Place, own bool, names []string) (others int, err error) {
-	err = backend.WithView(ctx, c.Cluster, c.home, cluster.Freshness{}, func(v backend.View) error {
+	err = backend.WithView(ctx, c.Cluster, c.home, base.Freshness{}, func(v backend.View) error {
 		for _, name := range names {
 			digits, _, _ := strings.Cut(path.Base(name), "-")
 			number, valid := linkNumber(digits)
@@ -159,7 +159,7 @@ func (c *verifier) checkStrays(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return c.eachPlace(ctx, func(p Place, folder backups.AuditFolder, own bool) error {
+	return c.eachPlace(ctx, func(p Place, folder objstore.Folder, own bool) error {
 		items, err := list(ctx, folder, "")
 		for _, item := range items {
 			known, err := isKnown(func(home record.Subject) bool { return homeFolder(home) == item.Name })

@@ -12,6 +12,7 @@ import (
 	"vertebra/api/server/audit"
 	"vertebra/api/server/audit/archive"
 	backups "vertebra/cluster/backup/archive"
+	"vertebra/cluster/backup/objstore"
 	"vertebra/storage/record"
 )
 
@@ -38,7 +39,7 @@ func rewritePage(change func([]audit.Line) []audit.Line) func(*sealedRig) {
 func rewriteObject(change func(r *sealedRig, read func(i int) []byte) []byte) func(*sealedRig) {
 	return func(r *sealedRig) {
 		paths := objectsIn(r.dir)
-		locate := func(i int) (backups.AuditFolder, string) {
+		locate := func(i int) (objstore.Folder, string) {
 			id, name, _ := strings.Cut(filepath.ToSlash(must(filepath.Rel(filepath.Join(r.dir, "audit"), paths[i]))), "/")
 			return must(backups.Open(r.dir, nil)).Audit(id), name
 		}

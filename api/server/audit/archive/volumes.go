@@ -13,7 +13,7 @@ import (
 
 	"vertebra/api/server/audit"
 	"vertebra/api/server/backend"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
@@ -212,7 +212,7 @@ func (p *pageRef) open() ([]audit.SealedBlock, error) {
 }
 
 // sealedWithin returns the sealed blocks of some homes that end in [from, to] and match q. It returns
-// cluster.ErrTooBroad if they need too much memory, and the range can be divided.
+// base.ErrTooBroad if they need too much memory, and the range can be divided.
 func (r *reader) sealedWithin(
 	ctx context.Context, homes []record.Subject, q *audit.Query, from, to time.Time,
 ) (blocks []audit.FoundBlock, err error) {
@@ -260,14 +260,14 @@ func (r *reader) pagesWithin(
 		return nil
 	}
 	for _, home := range homes {
-		err := backend.WithView(ctx, r.Cluster, home, cluster.Freshness{}, func(v backend.View) error {
+		err := backend.WithView(ctx, r.Cluster, home, base.Freshness{}, func(v backend.View) error {
 			for each, err := range volumesWithin(v, home, from.Unix(), to.Unix()) {
 				if err == nil {
 					err = add(v, each)
 				}
 				manifests++
 				if err == nil && tooBroad() {
-					err = cluster.ErrTooBroad
+					err = base.ErrTooBroad
 				}
 				if err != nil {
 					return err
@@ -316,7 +316,7 @@ func (r *reader) readBlocks(ctx context.Context, found []audit.FoundBlock) ([]au
 		return nil
 	}
 	if slices.ContainsFunc(found, func(b audit.FoundBlock) bool { return b.Sealed == nil }) {
-		if err := backend.WithView(ctx, r.Cluster, found[0].Key.Subject, cluster.Freshness{}, read); err != nil {
+		if err := backend.WithView(ctx, r.Cluster, found[0].Key.Subject, base.Freshness{}, read); err != nil {
 			return nil, err
 		}
 	}

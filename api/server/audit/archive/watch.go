@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"vertebra/api/server/backend"
-	"vertebra/cluster"
 	"vertebra/cluster/background"
-	backups "vertebra/cluster/backup/archive"
+	"vertebra/cluster/backup/objstore"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
@@ -55,7 +55,7 @@ func (k *Keeper) watch(ctx context.Context, home record.Subject, p *watchProgres
 	if err != nil {
 		return err
 	}
-	w := watcher{Keeper: k, home: home, plan: plan, listings: map[string][]backups.Item{}}
+	w := watcher{Keeper: k, home: home, plan: plan, listings: map[string][]objstore.Item{}}
 	if p.Places == nil {
 		p.Places = map[string]string{}
 	}
@@ -81,7 +81,7 @@ type watcher struct {
 	home record.Subject
 	plan Plan
 	// listings holds the folders that have been listed, by place and name.
-	listings map[string][]backups.Item
+	listings map[string][]objstore.Item
 }
 
 // reachPlaces reads the marker of each place that still has a volume, and forgets the others.
@@ -104,7 +104,7 @@ func (w *watcher) reachPlaces(ctx context.Context, places map[string]string) err
 
 // isNeeded reports whether the volume at a position has yet to expire.
 func (w *watcher) isNeeded(ctx context.Context, rest string) (found bool, err error) {
-	err = backend.WithView(ctx, w.Cluster, w.home, cluster.Freshness{}, func(v backend.View) (err error) {
+	err = backend.WithView(ctx, w.Cluster, w.home, base.Freshness{}, func(v backend.View) (err error) {
 		_, found, err = v.Get(record.Key{Subject: w.home, Table: record.AuditManifests, Rest: rest})
 		return err
 	})
@@ -140,7 +140,7 @@ func (w *watcher) rotate(ctx context.Context, at *string, limit int, check func(
 
 // movedFrom returns up to limit moved volumes from a position, and the next position, which is empty after the last.
 func (w *watcher) movedFrom(ctx context.Context, from string, limit int) (all []movedVolume, next string, err error) {
-	err = backend.WithView(ctx, w.Cluster, w.home, cluster.Freshness{}, func(v backend.View) error {
+	err = backend.WithView(ctx, w.Cluster, w.home, base.Freshness{}, func(v backend.View) error {
 		seen := 0
 		for rec, err := range v.ScanFrom(w.home, record.AuditManifests, from) {
 			if seen++; err != nil || len(all) == limit || seen > watchListed {
@@ -170,7 +170,7 @@ func (w *watcher) find(ctx context.Context, p Place, object string) error {
 		}
 		w.listings[p.ID+separator+dir] = items
 	}
-	byName := func(i backups.Item, name string) int { return strings.Compare(i.Name, name) }
+	byName := func(i objstore.Item, name string) int { return strings.Compare(i.Name, name) }
 	if _, found := slices.BinarySearchFunc(items, path.Base(object), byName); found {
 		return nil
 	}

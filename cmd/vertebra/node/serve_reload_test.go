@@ -1,4 +1,4 @@
-package servecmd
+package node_test
 
 import (
 	"log/slog"
@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"vertebra/cmd/vertebra/node"
+	"vertebra/cmd/vertebra/servecmd"
 )
 
 func TestReloadSortsSettings(t *testing.T) {
@@ -38,12 +39,12 @@ func TestReloadSortsSettings(t *testing.T) {
 			write(start + "log-level: warn")
 			p := newSettingsProgram()
 			p.Environ = []string{"VERTEBRA_AUDIT_LOCAL=2h"}
-			flags := ServeCommand(&p.Runner).Flags()
+			flags := servecmd.ServeCommand(&p.Runner).Flags()
 			if err := flags.Parse([]string{"--config", file, "--copy-rate", "8", "--public-url", "https://a.example"}); err != nil {
 				t.Fatal(err)
 			}
-			again := settingsReader(&p.Runner, flags)
-			s, err := NodeSettings(&p.Runner, flags, false)
+			again := servecmd.SettingsReader(&p.Runner, flags)
+			s, err := servecmd.NodeSettings(&p.Runner, flags, false)
 			if err != nil {
 				t.Fatal(err)
 			}

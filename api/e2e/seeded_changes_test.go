@@ -1,10 +1,11 @@
-package api
+package e2e
 
 import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"maps"
+	"math"
 	"math/rand/v2"
 	"os"
 	"slices"
@@ -12,10 +13,12 @@ import (
 	"testing"
 	"time"
 
+	"vertebra/api"
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/txn"
+	"vertebra/api/server/edge"
 	"vertebra/api/services/demographics"
 	"vertebra/api/services/events"
 	"vertebra/storage/record"
@@ -63,13 +66,13 @@ func (l effectLog) add(t *testing.T, kind string, effect ...any) {
 // runChanges changes three patients. It matches some events at once, and others after further changes.
 func runChanges(t *testing.T, seed uint64, effects effectLog) {
 	source := changeSource{rand.New(rand.NewPCG(seed, 0)), time.Date(2025, 6, 1, 12, 0, 0, 0, time.UTC)}
-	services, shard, registry := declared(), recordtest.New(), subscribedRegistry(t)
+	services, shard, registry := api.Declared(), recordtest.New(), subscribedRegistry(t)
 	var outbox []events.Event
 	for range 200 {
 		source.now = source.now.Add(time.Duration(source.IntN(200)) * time.Hour)
 		number := source.pick("9995000008", "9995000407", "9990000018")
 		kind, change := source.change(number)
-		m, err := runRestored(services, shard, record.Subject(number), source.now, change)
+		m, err := runWithHooks(services, shard, record.Subject(number), source.now, change)
 		if err != nil {
 			effects.add(t, "rejected "+kind, err.Error())
 			continue
@@ -97,6 +100,24 @@ func runChanges(t *testing.T, seed uint64, effects effectLog) {
 		}
 		outbox = nil
 	}
+}
+
+// earlierEra presents every record as one of an earlier era.
+type earlierEra struct{ record.Reader }
+
+func (earlierEra) Era() uint64 { return math.MaxUint64 }
+
+// runWithHooks runs a transaction and the services' hooks.
+func runWithHooks(
+	services edge.Services, r record.Reader, subject record.Subject, now time.Time, fn txn.Func,
+) (record.Mutation, error) {
+	tx := txn.Begin(earlierEra{r}, subject)
+	tx.SetJumpTime(now)
+	err := fn(tx)
+	if err == nil && !tx.Pending().IsZero() {
+		err = services.OnMutation(tx, now)
+	}
+	return tx.End(err)
 }
 
 // subscribedRegistry returns a registry whose subscriptions between them use every detail of an event.

@@ -1,4 +1,4 @@
-package api
+package e2e
 
 import (
 	"context"
@@ -11,10 +11,11 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 
+	"vertebra/api"
+	"vertebra/api/adapter"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
-	"vertebra/api/server/backend"
 	"vertebra/api/server/edge"
 	"vertebra/api/services/mailboxes"
 	"vertebra/cluster"
@@ -54,14 +55,14 @@ func TestServiceExample(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	services := newNode(append(declared(), new(edge.Edge).Mount(newReminders)))
+	services := api.NewNodeWith(append(api.Declared(), new(edge.Edge).Mount(newReminders)))
 	node, err := cluster.Start(t.Context(), services.Configure(cluster.Config{NodeID: "n1", Dir: t.TempDir()}))
 	must(err)
 	defer node.Close()
 	must(node.Ready(t.Context()))
 	services.Started(node)
-	e, err := services.Open(Config{
-		Cluster: backend.Node{Node: node}, Access: anyWorker{}, Random: rand.Reader, Numbers: Numbers(rand.Reader, true),
+	e, err := services.Open(api.Config{
+		Cluster: adapter.Node{Node: node}, Access: anyWorker{}, Random: rand.Reader, Numbers: api.Numbers(rand.Reader, true),
 	})
 	must(err)
 	var client reminderClient

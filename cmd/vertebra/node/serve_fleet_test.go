@@ -1,4 +1,4 @@
-package servecmd
+package node_test
 
 import (
 	"path/filepath"
@@ -7,6 +7,7 @@ import (
 
 	"vertebra/cmd/vertebra/cmdtest"
 	"vertebra/cmd/vertebra/node"
+	"vertebra/cmd/vertebra/servecmd"
 )
 
 // The --wan file may refer only to the sandbox's own nodes.
@@ -19,7 +20,7 @@ func TestFleetFile(t *testing.T) {
 		`{"links":[{"from":"*","to":"*","delay":"3ms"},{"from":"n2","to":"n1","delay":"4ms"}]}`: 3 * time.Millisecond,
 	} {
 		cmdtest.ReplaceFile(t, path, text)
-		f, err := fleetFile(node.Settings{Nodes: 2, WAN: path, HTTP: "127.0.0.1:0", GRPC: "127.0.0.1:0", Admin: "127.0.0.1:0"})
+		f, err := servecmd.FleetFile(node.Settings{Nodes: 2, WAN: path, HTTP: "127.0.0.1:0", GRPC: "127.0.0.1:0", Admin: "127.0.0.1:0"})
 		if (err == nil) != (want >= 0) || err == nil && f.Conditions("n1", "n2").Delay != want {
 			t.Errorf("%s: %v, %v", text, f.Conditions("n1", "n2"), err)
 		}

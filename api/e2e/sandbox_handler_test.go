@@ -1,4 +1,4 @@
-package sandbox_test
+package e2e
 
 import (
 	"context"
@@ -20,12 +20,12 @@ import (
 	"vertebra/api/server/sandbox"
 	"vertebra/api/services/mailboxes"
 	"vertebra/api/services/pointers"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/storage/record"
 )
 
-// world implements the sandbox's dependencies in memory.
-type world struct {
+// sandboxWorld implements the sandbox's dependencies in memory.
+type sandboxWorld struct {
 	cluster  apitest.Cluster
 	steps    []string
 	advanced time.Duration
@@ -34,27 +34,33 @@ type world struct {
 	made     []fhir.Number
 }
 
-func (w *world) Reset(context.Context) error       { w.steps = append(w.steps, "reset"); return nil }
-func (w *world) WaitVisible(context.Context) error { w.steps = append(w.steps, "settled"); return nil }
-func (w *world) PutToken(_ context.Context, id string, c access.Caller) error {
+func (w *sandboxWorld) Reset(context.Context) error { w.steps = append(w.steps, "reset"); return nil }
+func (w *sandboxWorld) WaitVisible(context.Context) error {
+	w.steps = append(w.steps, "settled")
+	return nil
+}
+func (w *sandboxWorld) PutToken(_ context.Context, id string, c access.Caller) error {
 	w.tokens[id] = c
 	return nil
 }
-func (w *world) Token(_ context.Context, id string) (access.Caller, bool, error) {
+func (w *sandboxWorld) Token(_ context.Context, id string) (access.Caller, bool, error) {
 	c, ok := w.tokens[id]
 	return c, ok, nil
 }
 
-type clock struct{ *world }
+type sandboxClock struct{ *sandboxWorld }
 
-func (c clock) Advance(_ context.Context, d time.Duration) error { c.advanced += d; return nil }
-func (c clock) Reset(context.Context) error                      { c.steps = append(c.steps, "clock reset"); return nil }
-func (c clock) Now() time.Time                                   { return c.now }
+func (c sandboxClock) Advance(_ context.Context, d time.Duration) error { c.advanced += d; return nil }
+func (c sandboxClock) Reset(context.Context) error {
+	c.steps = append(c.steps, "clock reset")
+	return nil
+}
+func (c sandboxClock) Now() time.Time { return c.now }
 
-func newWorld() (*world, http.Handler) {
-	w := &world{tokens: map[string]access.Caller{}}
+func newSandboxWorld() (*sandboxWorld, http.Handler) {
+	w := &sandboxWorld{tokens: map[string]access.Caller{}}
 	return w, sandbox.Handler(sandbox.Config{
-		Cluster: &w.cluster, Seeders: api.Seeders(nil), Store: w, Clock: clock{w}, Tokens: w, Random: rand.Reader,
+		Cluster: &w.cluster, Seeders: api.Seeders(nil), Store: w, Clock: sandboxClock{w}, Tokens: w, Random: rand.Reader,
 		Adult: func(n fhir.Number) []byte {
 			return fmt.Appendf(nil, `{"resourceType":"Patient","id":%q,"name":[{"use":"usual","family":"Made","given":["Up"]}],"birthDate":"1980-01-01"}`, n)
 		},
@@ -65,7 +71,7 @@ func newWorld() (*world, http.Handler) {
 	})
 }
 
-func post(h http.Handler, call, body string) (int, string) {
+func postSandbox(h http.Handler, call, body string) (int, string) {
 	resp := httptest.NewRecorder()
 	h.ServeHTTP(resp, httptest.NewRequest(http.MethodPost, sandbox.Prefix+call, strings.NewReader(body)))
 	return resp.Code, strings.TrimSpace(resp.Body.String())
@@ -73,14 +79,14 @@ func post(h http.Handler, call, body string) (int, string) {
 
 // A seed resets, loads and then waits, and remembers the generated patients.
 func TestSeed(t *testing.T) {
-	w, h := newWorld()
+	w, h := newSandboxWorld()
 	w.cluster.Applied = func(m record.Mutation) error {
 		if m.Request.IsZero() {
 			t.Error("a change whose outcome nobody could look up")
 		}
 		return nil
 	}
-	code, body := post(h, "seed", `{"reset":true,"seed":{
+	code, body := postSandbox(h, "seed", `{"reset":true,"seed":{
 		"patients":[{"resource":{"resourceType":"Patient","id":"9000000009","name":[{"use":"usual","family":"Smith"}],"birthDate":"2010-10-22","meta":{"versionId":"7"}}},"9000000025",
 			{"resource":{"resourceType":"Patient","id":"9000000017","name":[{"use":"usual","family":"Smith"}],"birthDate":"2010-10-22"},"pds":{"supersededBy":"9000000009"}}],
 		"relatedPersons":{"9000000009":[{"resourceType":"RelatedPerson","id":"R1"}]},
@@ -93,7 +99,7 @@ func TestSeed(t *testing.T) {
 	if got := strings.Join(w.steps, ","); got != "reset,settled" {
 		t.Error("steps:", got)
 	}
-	view, _ := w.cluster.View(t.Context(), "", cluster.Freshness{})
+	view, _ := w.cluster.View(t.Context(), "", base.Freshness{})
 	for number, version := range map[string]uint64{"9000000009": 7, "9000000025": 1} {
 		rec, ok, _ := view.Get(record.Key{Subject: record.Subject(number), Table: record.Demographics})
 		if !ok || rec.Version != version {
@@ -153,8 +159,8 @@ func TestInvalidRequests(t *testing.T) {
 		{"applications", `{}`, 501, "not have"},
 		{"tokens", `{}`, 404, "no such call"},
 	} {
-		w, h := newWorld()
-		code, body := post(h, c.call, c.body)
+		w, h := newSandboxWorld()
+		code, body := postSandbox(h, c.call, c.body)
 		if code != c.code || !strings.Contains(body, c.says) || !strings.Contains(body, `{"error":`) {
 			t.Errorf("%s %s: %d %s", c.call, c.body, code, body)
 		}
@@ -182,7 +188,7 @@ func TestFault(t *testing.T) {
 		`{"kind":"stop"}`: 400, `{"node":"n1","kind":"burn"}`: 400, `{"node":"n1","kind":"stop","now":true}`: 400,
 		`{"kind":"unavailable","count":-1}`: 400, `{"kind":"unavailable","delay":"PT1S"}`: 400, `{"node":"n1","kind":"stop","count":1}`: 400,
 	} {
-		if code, text := post(h, "fault", body); code != want {
+		if code, text := postSandbox(h, "fault", body); code != want {
 			t.Errorf("%s: %d %s", body, code, text)
 		}
 	}
@@ -196,18 +202,18 @@ func TestClock(t *testing.T) {
 	for text, want := range map[string]time.Duration{
 		"PT72H": 72 * time.Hour, "P200D": 200 * 24 * time.Hour, "P1DT2H3M4.5S": 26*time.Hour + 3*time.Minute + 4500*time.Millisecond, "P2W": 336 * time.Hour,
 	} {
-		w, h := newWorld()
-		if code, body := post(h, "clock", `{"advance":"`+text+`"}`); code != 200 || w.advanced != want {
+		w, h := newSandboxWorld()
+		if code, body := postSandbox(h, "clock", `{"advance":"`+text+`"}`); code != 200 || w.advanced != want {
 			t.Error(text, code, body, w.advanced)
 		}
 	}
-	w, h := newWorld()
+	w, h := newSandboxWorld()
 	w.now = time.Date(2190, 1, 1, 0, 0, 0, 0, time.UTC)
-	if code, body := post(h, "clock", `{"advance":"P36500D"}`); code != 400 || !strings.Contains(body, "2250") || w.advanced != 0 {
+	if code, body := postSandbox(h, "clock", `{"advance":"P36500D"}`); code != 400 || !strings.Contains(body, "2250") || w.advanced != 0 {
 		t.Error("beyond the end of time:", code, body)
 	}
-	w, h = newWorld()
-	if code, body := post(h, "clock", `{"reset":true}`); code != 200 || strings.Join(w.steps, ",") != "reset,clock reset,settled,reset,settled" {
+	w, h = newSandboxWorld()
+	if code, body := postSandbox(h, "clock", `{"reset":true}`); code != 200 || strings.Join(w.steps, ",") != "reset,clock reset,settled,reset,settled" {
 		t.Error(code, body, w.steps)
 	}
 }
@@ -215,8 +221,8 @@ func TestClock(t *testing.T) {
 // Every listed persona can get a token.
 func TestPersonas(t *testing.T) {
 	for _, persona := range access.Personas() {
-		_, h := newWorld()
-		if code, body := post(h, "token", `{"persona":"`+persona+`"}`); code != 200 {
+		_, h := newSandboxWorld()
+		if code, body := postSandbox(h, "token", `{"persona":"`+persona+`"}`); code != 200 {
 			t.Error(persona, code, body)
 		}
 	}
@@ -224,8 +230,8 @@ func TestPersonas(t *testing.T) {
 
 // A token has the persona's identity, with the request's overrides.
 func TestToken(t *testing.T) {
-	w, h := newWorld()
-	code, body := post(h, "token", `{"persona":"user:prescriber","ods":"RX1","roles":["R8001"],"scopes":["a"]}`)
+	w, h := newSandboxWorld()
+	code, body := postSandbox(h, "token", `{"persona":"user:prescriber","ods":"RX1","roles":["R8001"],"scopes":["a"]}`)
 	var resp struct {
 		Token string `json:"access_token"`
 	}

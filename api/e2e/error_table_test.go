@@ -1,4 +1,4 @@
-package api
+package e2e
 
 import (
 	"go/ast"
@@ -10,17 +10,23 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"vertebra/api"
 )
 
 // Every exported error of the packages below the edge must have an entry in the error table.
 func TestEveryErrorIsMapped(t *testing.T) {
 	t.Parallel()
 	rows := map[string]bool{}
-	for _, r := range declared().Errors() {
+	for _, r := range api.Declared().Errors() {
 		if rows[r.Name] {
 			t.Errorf("%s has two rows", r.Name)
 		}
 		rows[r.Name] = true
+	}
+	// A Failure is the output of the table. The others only send a request to another replica or shard.
+	unmapped := []string{
+		"api.Failure", "cluster.ErrNotLeader", "cluster.ErrNoReplica", "cluster.ErrUnknownPremise", "cluster.ErrMoved",
 	}
 	found := 0
 	for dir, pkg := range map[string]string{
@@ -54,12 +60,15 @@ func TestEveryErrorIsMapped(t *testing.T) {
 		"services/quality":       "quality",
 		"services/recall":        "recall",
 		"services/submissions":   "submissions",
-		"../cluster":             "cluster", "../index": "index", "../storage/record": "record",
+		"../cluster":             "cluster",
+		"../cluster/base":        "cluster",
+		"../cluster/jobs/jobapi": "cluster",
+		"../index":               "index",
+		"../storage/record":      "record",
 	} {
-		for _, name := range exportedErrors(t, dir) {
+		for _, name := range exportedErrors(t, "../"+dir) {
 			found++
-			// A Failure is the output of the table.
-			if full := pkg + "." + name; !rows[full] && full != "api.Failure" {
+			if full := pkg + "." + name; !rows[full] && !slices.Contains(unmapped, full) {
 				t.Errorf("%s has no row", full)
 			}
 		}

@@ -1,4 +1,4 @@
-package api
+package release
 
 import (
 	"fmt"
@@ -14,10 +14,11 @@ import (
 // TestPublicPackagesKeepTheirNames builds a separate module that uses every released name of the public packages.
 func TestPublicPackagesKeepTheirNames(t *testing.T) {
 	t.Parallel()
-	if err := testenv.DependOn("./client", "./leaders", "./proto/vertebra/v1"); err != nil {
+	err := testenv.DependOn("vertebra/api/client", "vertebra/api/leaders", "vertebra/api/proto/vertebra/v1")
+	if err != nil {
 		t.Fatal(err)
 	}
-	root, err := filepath.Abs("..")
+	root, err := filepath.Abs("../..")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -32,9 +33,9 @@ func TestPublicPackagesKeepTheirNames(t *testing.T) {
 	header := fmt.Sprintf("module client\n\nrequire vertebra v0.0.0\n\nreplace vertebra => %q", root)
 	dir := t.TempDir()
 	for name, content := range map[string]string{
-		"go.mod":    strings.Replace(read("../go.mod"), "module vertebra", header, 1),
-		"go.sum":    read("../go.sum"),
-		"client.go": read("e2e/testdata/client.go.in"),
+		"go.mod":    strings.Replace(read("../../go.mod"), "module vertebra", header, 1),
+		"go.sum":    read("../../go.sum"),
+		"client.go": read("testdata/client.go.in"),
 	} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600); err != nil {
 			t.Fatal(err)

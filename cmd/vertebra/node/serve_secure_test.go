@@ -1,4 +1,4 @@
-package servecmd
+package node_test
 
 import (
 	"crypto/rand"

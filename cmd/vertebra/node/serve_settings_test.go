@@ -1,4 +1,4 @@
-package servecmd
+package node_test
 
 import (
 	"bytes"
@@ -11,6 +11,7 @@ import (
 	"vertebra/cluster"
 	"vertebra/cmd/vertebra/cmdtest"
 	"vertebra/cmd/vertebra/node"
+	"vertebra/cmd/vertebra/servecmd"
 )
 
 // A changed bootstrap-only setting causes a warning, whether it comes from a flag, a variable or the file.
@@ -69,11 +70,11 @@ func newSettingsProgram(environ ...string) *settingsProgram {
 
 func (p *settingsProgram) serveSettings(t *testing.T, args ...string) (node.Settings, error) {
 	t.Helper()
-	cmd := ServeCommand(&p.Runner)
+	cmd := servecmd.ServeCommand(&p.Runner)
 	if err := cmd.ParseFlags(args); err != nil {
 		t.Fatal(err)
 	}
-	return NodeSettings(&p.Runner, cmd.Flags(), false)
+	return servecmd.NodeSettings(&p.Runner, cmd.Flags(), false)
 }
 
 // Flags win over variables, variables over the file, the file over defaults.

@@ -1,9 +1,0 @@
-package api
-
-import (
-	"testing"
-
-	"vertebra/lab/testenv"
-)
-
-func TestMain(m *testing.M) { testenv.Suite{M: m}.Run() }
