@@ -11,7 +11,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"vertebra/bench/call"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/cluster/clustertest"
 	"vertebra/lab/simnet"
 	"vertebra/lab/testenv"
@@ -140,7 +140,7 @@ func TestOrdinaryJitterMovesNoLeader(t *testing.T) {
 		defer d.degradeLinks(simnet.Conditions{Jitter: 10 * time.Millisecond}, func(_, _ *node) bool { return true })()
 		terms := func() (all [4]uint64) {
 			for id := range all {
-				all[id] = d.nodes[0].Table().ShardByID(cluster.ShardID(id)).Local().Group().Term()
+				all[id] = d.nodes[0].Table().ShardByID(base.ShardID(id)).Local().Group().Term()
 			}
 			return all
 		}
