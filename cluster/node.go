@@ -57,9 +57,9 @@ type Node struct {
 // can serve requests. The context limits only the wait for bootstrapping or joining a cluster. The caller must close
 // the node.
 //
-// Start returns [base.ErrDamaged] if data on disk is corrupt. The next start then recovers the data from other nodes, if
-// there are any. It returns [base.ErrReverted] once it has given up a directory that is older than another node has seen it.
-// The next start then rejoins with an empty one.
+// Start returns [base.ErrDamaged] if data on disk is corrupt. The next start then recovers the data from other nodes,
+// if there are any. It returns [base.ErrReverted] once it has given up a directory that is older than another node has
+// seen it. The next start then rejoins with an empty one.
 func Start(starting context.Context, config Config) (_ *Node, err error) {
 	config, err = config.withDefaults()
 	if err != nil {

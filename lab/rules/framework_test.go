@@ -102,9 +102,12 @@ func TestFrameworkInterfacesAreSmall(t *testing.T) {
 
 // layoutRule keeps the top level of api to the folders that the code map explains.
 func layoutRule(t *tree) (violations []string) {
+	folders := []string{
+		"services", "framework", "fhir", "server", "adapter", "web", "proto", "client", "leaders", "load", "e2e",
+	}
 	for _, s := range t.sources {
 		dir, ok := strings.CutPrefix(s.dir, "api/")
-		if ok && !within(dir, "services", "framework", "fhir", "server", "web", "proto", "client", "leaders", "load", "e2e") {
+		if ok && !within(dir, folders...) {
 			violations = append(violations, s.name+" belongs in one of the existing folders of api")
 		}
 	}

@@ -183,6 +183,12 @@ var forbidden = []struct {
 		library := i.own || strings.Contains(i.to, ".")
 		return library && i.to != "storage/record" && !forCalls
 	}},
+	{"jobapi is a leaf: it may import only base and the shared types", func(i imports) bool {
+		return i.own && i.from == "cluster/jobs/jobapi" && i.to != clusterNames && i.to != "storage/record"
+	}},
+	{"objstore and diskfault are leaves", func(i imports) bool {
+		return i.own && within(i.from, "cluster/backup/objstore", "lab/diskfault")
+	}},
 	{"the trace of a request is a leaf", func(i imports) bool {
 		return i.own && !i.test && i.from == "cluster/shard/readtrace"
 	}},
@@ -316,6 +322,8 @@ func TestImportDiagram(t *testing.T) {
 		{"rpc and shard", importing("cluster/rpc/a.go", "vertebra/cluster/shard"), "link no store"},
 		{"base and rpc", importing("cluster/base/a.go", "vertebra/cluster/rpc"), "link no store"},
 		{"base and the index", importing("cluster/base/a.go", "vertebra/index"), "link no store"},
+		{"jobapi and the index", importing("cluster/jobs/jobapi/a.go", "vertebra/index"), "jobapi is a leaf"},
+		{"objstore and the store", importing("cluster/backup/objstore/a.go", "vertebra/storage"), "are leaves"},
 		{"the trace and the store", importing("cluster/shard/readtrace/a.go", "vertebra/storage"), "is a leaf"},
 		{"log", importing("cluster/a.go", "log"), "log/slog"},
 	})
