@@ -37,7 +37,7 @@ func TestLeadersAreThoseOfTheDataCentre(t *testing.T) {
 					}
 					leader := nodes[leads].Identity().Node
 					if leader != "n3" && (leader == "n4") == (at.Identity().Node == "n4") {
-						want = append(want, base.LeaderRange{record.Slot(of.Low), record.Slot(of.High), addresses[leader]})
+						want = append(want, base.LeaderRange{First: record.Slot(of.Low), Last: record.Slot(of.High), GRPC: addresses[leader]})
 					}
 				}
 				return slices.Equal(at.Leaders(), want)

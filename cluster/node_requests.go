@@ -104,7 +104,7 @@ func (n *Node) Leaders() (all []base.LeaderRange) {
 			continue
 		}
 		if at.Addresses.GRPC != "" && !placement.IsWildcardAddress(at.Addresses.GRPC) {
-			all = append(all, base.LeaderRange{record.Slot(of.Low), record.Slot(of.High), at.Addresses.GRPC})
+			all = append(all, base.LeaderRange{First: record.Slot(of.Low), Last: record.Slot(of.High), GRPC: at.Addresses.GRPC})
 		}
 	}
 	slices.SortFunc(all, func(a, b base.LeaderRange) int { return int(a.First) - int(b.First) })

@@ -14,7 +14,7 @@ import (
 )
 
 func refuse(format string, args ...any) error {
-	return &base.RefusedError{fmt.Sprintf(format, args...)}
+	return &base.RefusedError{Reason: fmt.Sprintf(format, args...)}
 }
 
 // Operator implements the commands that change the placement of nodes, replicas and leaders.

@@ -105,7 +105,7 @@ func (s *Sizing) withSplit(
 		return p, split, fmt.Errorf("%w: %d", base.ErrNoSuchShard, id)
 	}
 	if p, split, err = p.WithSplit(id, "asked for", s.now()); err != nil {
-		return p, split, &base.RefusedError{err.Error()}
+		return p, split, &base.RefusedError{Reason: err.Error()}
 	}
 	return p, split, nil
 }
@@ -153,7 +153,7 @@ func (s *Sizing) withMerge(
 	}
 	merge = placement.Merge{Shard: absorbed, Into: into, Started: s.now()}
 	if p, err = p.WithMerge(merge); err != nil {
-		return p, merge, &base.RefusedError{err.Error()}
+		return p, merge, &base.RefusedError{Reason: err.Error()}
 	}
 	p.Formed = s.bootstrap().Shards
 	return p, merge, nil

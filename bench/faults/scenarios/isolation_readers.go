@@ -64,7 +64,7 @@ func (p readPlan) send(ctx, running context.Context) outcome.Readings {
 	if !p.Across {
 		centres = nil
 	}
-	return outcome.Readings{all.summary(), centres}
+	return outcome.Readings{RequestSummary: all.summary(), Centres: centres}
 }
 
 // IsolationReads is the body of the readers' process, which keeps them out of the run queue of the clients that

@@ -151,7 +151,7 @@ func (b *bucket) List(ctx context.Context, folder, after string) (items []objsto
 			break
 		}
 		if name, isFolder := strings.CutSuffix(strings.TrimPrefix(object.Key, options.Prefix), "/"); name > after {
-			items = append(items, objstore.Item{name, object.Size, isFolder})
+			items = append(items, objstore.Item{Name: name, Bytes: object.Size, Folder: isFolder})
 		}
 	}
 	slices.SortFunc(items, func(a, b objstore.Item) int { return cmp.Compare(a.Name, b.Name) })

@@ -35,7 +35,7 @@ func TestABucket(t *testing.T) {
 		putting.Go(func() error { return root.store.create(t.Context(), fmt.Sprintf("many/%04d", i), []byte{1}) })
 	}
 	check(t, putting.Wait())
-	if items := must(root.store.list(t.Context(), "many")); len(items) != many || items[many-1] != (objstore.Item{"1099", 1, false}) {
+	if items := must(root.store.list(t.Context(), "many")); len(items) != many || items[many-1] != (objstore.Item{Name: "1099", Bytes: 1, Folder: false}) {
 		t.Errorf("%d objects are listed", len(items))
 	}
 	var names []string

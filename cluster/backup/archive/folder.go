@@ -156,7 +156,7 @@ func (f *folder) List(ctx context.Context, dir, after string) ([]objstore.Item, 
 				return nil, err
 			}
 			reportProgress(ctx)
-			items = append(items, objstore.Item{entry.Name(), info.Size(), entry.IsDir()})
+			items = append(items, objstore.Item{Name: entry.Name(), Bytes: info.Size(), Folder: entry.IsDir()})
 		}
 		return items, nil
 	})
