@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/backup/objstore"
 	"vertebra/cluster/base"
 	"vertebra/cluster/datadir"
 	"vertebra/consensus"
@@ -24,7 +25,7 @@ import (
 func (l *LaterChanges) RecordedProtections(
 	ctx context.Context, c archive.Cluster, since time.Time, lacks func(record.Protection) bool,
 ) ([]record.Protection, error) {
-	all, err := c.Protections(ctx, since, func(err error) {
+	all, err := c.Protections(ctx, since, lacks, func(err error) {
 		if lost := fmt.Sprint("an object that cannot be read: ", err); !slices.Contains(l.LostRecords, lost) {
 			l.LostRecords = append(l.LostRecords, lost)
 		}
@@ -32,7 +33,7 @@ func (l *LaterChanges) RecordedProtections(
 	if err != nil {
 		return nil, err
 	}
-	return newestOfEach(slices.DeleteFunc(all, func(p record.Protection) bool { return !lacks(p) })), nil
+	return newestOfEach(all), nil
 }
 
 // newestOfEach keeps the newest protection of each record, and sorts them by their keys. The shared ones follow, because
@@ -150,7 +151,7 @@ func (c TableComparison) ruleFor(p record.Protection) func(record.Reader, record
 func comparisonOf(tables []TableComparison, p record.Protection) (*TableComparison, error) {
 	at := slices.IndexFunc(tables, func(c TableComparison) bool { return c.Table == p.Table && c.ruleFor(p) != nil })
 	if at < 0 {
-		return nil, fmt.Errorf("%w: it has a protection of table %d", archive.ErrNewer, p.Table)
+		return nil, fmt.Errorf("%w: it has a protection of table %d", objstore.ErrNewer, p.Table)
 	}
 	return &tables[at], nil
 }

@@ -53,7 +53,7 @@ func TestProtectionsOutliveTheLastBackup(t *testing.T) {
 		awaitLong(t, "the archive has the protections", func() bool {
 			a, err := archive.Open(folder, nil)
 			if err == nil {
-				recorded, err = a.Cluster(cluster).Protections(t.Context(), time.Time{}, func(err error) { t.Error(err) })
+				recorded, err = a.Cluster(cluster).Protections(t.Context(), time.Time{}, nil, func(err error) { t.Error(err) })
 			}
 			return err == nil && len(recorded) >= count
 		})

@@ -7,8 +7,10 @@ import (
 	"fmt"
 	"path"
 	"slices"
+	"sync"
 	"time"
 
+	"vertebra/cluster/backup/objstore"
 	"vertebra/storage/record"
 )
 
@@ -19,6 +21,17 @@ type protectionsObject struct {
 	// If set, Previous is the object that was written before this one. It reveals the loss of any but the last.
 	Previous    string              `json:"previous,omitempty"`
 	Protections []record.Protection `json:"protections"`
+}
+
+// retain drops the protections for which keep is false, and frees their memory.
+func (o *protectionsObject) retain(keep func(record.Protection) bool) {
+	var kept []record.Protection
+	for _, p := range o.Protections {
+		if keep(p) {
+			kept = append(kept, p)
+		}
+	}
+	o.Protections = kept
 }
 
 // PutProtections records some protections in one object, and returns its name. That has the time of the newest and a
@@ -50,7 +63,12 @@ func (c Cluster) HasLostProtections(ctx context.Context, name string, backedUp t
 
 // Protections returns the recorded protections that a point in time may lack, and some that it has. It reports each
 // object that is missing or unreadable to skip, and fails only if the archive is unreachable.
-func (c Cluster) Protections(ctx context.Context, since time.Time, skip func(error)) ([]record.Protection, error) {
+//
+// If set, keep selects the protections as they are read, because an archive may have millions. Its calls are not
+// concurrent.
+func (c Cluster) Protections(
+	ctx context.Context, since time.Time, keep func(record.Protection) bool, skip func(error),
+) ([]record.Protection, error) {
 	// An object from before the point in time is read in case a clock was behind, but its key may have been retired, and
 	// an operator may have deleted it.
 	precedes := func(name string) bool { return timeOfID(path.Base(name)).Add(time.Second).Before(since) }
@@ -60,9 +78,15 @@ func (c Cluster) Protections(ctx context.Context, since time.Time, skip func(err
 	}
 	objects := make([]protectionsObject, len(names))
 	unreadable := make([]error, len(names))
+	var selecting sync.Mutex
 	err = forEach(ctx, len(names), readAhead, func(ctx context.Context, i int) error {
 		err := c.archive.getJSON(ctx, names[i], &objects[i])
-		if !IsUnreadable(err) {
+		if err == nil && keep != nil {
+			selecting.Lock()
+			defer selecting.Unlock()
+			objects[i].retain(keep)
+		}
+		if !objstore.IsUnreadable(err) {
 			return err
 		}
 		objects[i] = protectionsObject{}
@@ -82,7 +106,7 @@ func (c Cluster) Protections(ctx context.Context, since time.Time, skip func(err
 		previous := path.Join(c.protectionsFolder(), object.Previous)
 		_, listed := slices.BinarySearch(names, previous)
 		if object.Previous != "" && !listed && !precedes(previous) {
-			skip(fmt.Errorf("%s is missing: %w", previous, ErrDamaged))
+			skip(fmt.Errorf("%s is missing: %w", previous, objstore.ErrDamaged))
 		}
 		all = append(all, object.Protections...)
 	}

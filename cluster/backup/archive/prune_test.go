@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"vertebra/cluster/backup/objstore"
 	"vertebra/storage/record"
 )
 
@@ -76,11 +77,11 @@ func TestPruneSurvivesWrongResponses(t *testing.T) {
 	prune := func(wrong func(name string) bool) {
 		store.get = func(ctx context.Context, name string) ([]byte, error) {
 			if wrong(name) {
-				return nil, ErrMissing
+				return nil, objstore.ErrMissing
 			}
 			return store.Store.Get(ctx, name)
 		}
-		store.list = func(ctx context.Context, folder, after string) ([]Item, error) {
+		store.list = func(ctx context.Context, folder, after string) ([]objstore.Item, error) {
 			items, err := store.Store.List(ctx, folder, after)
 			if wrong(folder) && len(items) > 0 {
 				items = items[1:]
@@ -111,11 +112,11 @@ func TestPruneRemovesAbandonedJobs(t *testing.T) {
 	}
 	must(partial.Contents(ctx))
 	must(c.Prune(ctx, Retention{}))
-	if _, err := partial.Contents(ctx); !errors.Is(err, ErrMissing) || len(must(c.ids(ctx, "jobs"))) > 0 {
+	if _, err := partial.Contents(ctx); !errors.Is(err, objstore.ErrMissing) || len(must(c.ids(ctx, "jobs"))) > 0 {
 		t.Errorf("the chain: %v; markers: %v", err, must(c.ids(ctx, "jobs")))
 	}
 	checkIntact(t, c, done)
-	if !slices.ContainsFunc(must(c.archive.store.list(ctx, c.ID)), func(i Item) bool { return i.Name == "jobs" }) {
+	if !slices.ContainsFunc(must(c.archive.store.list(ctx, c.ID)), func(i objstore.Item) bool { return i.Name == "jobs" }) {
 		t.Error("the jobs directory was removed, and NFS clients would cache its absence")
 	}
 }
@@ -130,7 +131,7 @@ func TestProtectionsStayUntilEveryBackupIsLater(t *testing.T) {
 		previous = must(c.PutProtections(t.Context(), previous, some)) // a retry
 	}
 	recorded := func() (indexes []uint64) {
-		for _, p := range must(c.Protections(t.Context(), minute(0), func(error) {})) {
+		for _, p := range must(c.Protections(t.Context(), minute(0), nil, func(error) {})) {
 			indexes = append(indexes, p.Index)
 		}
 		return indexes
@@ -147,7 +148,7 @@ func TestProtectionsStayUntilEveryBackupIsLater(t *testing.T) {
 		if got := recorded(); !slices.Equal(got, step.want) {
 			t.Errorf("since minute %v: got %v, want %v", step.since, got, step.want)
 		}
-		must(c.Protections(t.Context(), minute(step.since), func(err error) { t.Errorf("a pruned object is missed: %v", err) }))
+		must(c.Protections(t.Context(), minute(step.since), nil, func(err error) { t.Errorf("a pruned object is missed: %v", err) }))
 	}
 }
 
@@ -163,7 +164,7 @@ func TestALostObjectOfProtectionsIsReported(t *testing.T) {
 		}
 		lose(c, must(c.protectionNames(t.Context(), minute(1).Equal))[0])
 		skipped := 0
-		if found := must(c.Protections(t.Context(), minute(0), func(error) { skipped++ })); len(found) != 1 || skipped != 1 {
+		if found := must(c.Protections(t.Context(), minute(0), nil, func(error) { skipped++ })); len(found) != 1 || skipped != 1 {
 			t.Errorf("%s: found %d, and skipped %d", how, len(found), skipped)
 		}
 		if _, findings, err := (&Verifier{Archive: c.archive}).Verify(t.Context(), backup); err != nil || len(findings) != 1 {
@@ -178,7 +179,7 @@ func TestARetiredKeyOfEarlierProtectionsRaisesNoAlarm(t *testing.T) {
 	must(before.PutProtections(t.Context(), "", []record.Protection{{Subject: "p", Time: minute(10)}}))
 	for since, want := range map[float64]int{9: 1, 11: 0} {
 		skipped := 0
-		must(must(Open(dir, keys(2, "b"))).Cluster("c1").Protections(t.Context(), minute(since), func(error) { skipped++ }))
+		must(must(Open(dir, keys(2, "b"))).Cluster("c1").Protections(t.Context(), minute(since), nil, func(error) { skipped++ }))
 		if skipped != want {
 			t.Errorf("since minute %v: %d objects are reported, want %d", since, skipped, want)
 		}

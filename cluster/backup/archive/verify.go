@@ -7,7 +7,9 @@ import (
 	"math/rand/v2"
 	"slices"
 
+	"vertebra/cluster/backup/objstore"
 	"vertebra/consensus"
+	"vertebra/storage/record"
 )
 
 func discard([]consensus.RawEntry) error { return nil }
@@ -69,7 +71,7 @@ func (d Damage) Err() error {
 
 // add records err if it is about an unreadable object, and returns any other error.
 func (d Damage) add(key string, err error) error {
-	if !IsUnreadable(err) {
+	if !objstore.IsUnreadable(err) {
 		return err
 	}
 	d[key] = err
@@ -82,7 +84,7 @@ func (c Cluster) listChain(ctx context.Context, to ShardCut) (has Contents, err 
 		if has, err = c.Chain(to.Chain).Contents(ctx); err == nil {
 			err = has.segmentsReach(to)
 		}
-		if !IsDamage(err) {
+		if !objstore.IsDamage(err) {
 			break
 		}
 	}
@@ -143,7 +145,7 @@ func (m *Monitor) Check(ctx context.Context, c Cluster, newest Moment) (Damage, 
 	damage, shards := Damage{}, newest.Cut.Shards
 	chains, errs := make([]Contents, len(shards)), make([]error, len(shards))
 	if err := forEach(ctx, len(shards), readAhead, func(ctx context.Context, i int) error {
-		if chains[i], errs[i] = c.listChain(ctx, shards[i]); IsUnreadable(errs[i]) {
+		if chains[i], errs[i] = c.listChain(ctx, shards[i]); objstore.IsUnreadable(errs[i]) {
 			return nil
 		}
 		return errs[i]
@@ -180,7 +182,7 @@ func (m *Monitor) checkJournal(ctx context.Context, c Cluster, newest Moment, ch
 		return err
 	}
 	if !cut.Time.Equal(newest.Cut.Time) || len(cut.Shards) != len(chains) {
-		return fmt.Errorf("%s: the cut of %s: %w", c.journalFolder(newest.Backup.ID), Stamp(newest.Cut.Time), ErrMissing)
+		return fmt.Errorf("%s: the cut of %s: %w", c.journalFolder(newest.Backup.ID), Stamp(newest.Cut.Time), objstore.ErrMissing)
 	}
 	for i, to := range cut.Shards {
 		if err := chains[i].Reaches(to); err != nil {
@@ -230,7 +232,7 @@ type Verifier struct {
 func (v *Verifier) Verify(ctx context.Context, b Backup) (newest Cut, findings []error, err error) {
 	c := v.Archive.Cluster(b.Cluster)
 	note := func(failed error) {
-		if !IsDamage(failed) {
+		if !objstore.IsDamage(failed) {
 			if err == nil {
 				err = failed
 			}
@@ -258,7 +260,7 @@ func (v *Verifier) Verify(ctx context.Context, b Backup) (newest Cut, findings [
 		note(failed)
 	}
 	if err == nil {
-		_, failed := c.Protections(ctx, b.Time, note)
+		_, failed := c.Protections(ctx, b.Time, func(record.Protection) bool { return false }, note)
 		note(failed)
 	}
 	if v.bases == nil {
