@@ -26,7 +26,7 @@ func RestoredKinds() service.Catalogue {
 // Comparisons returns the tables of RestoredKinds, in order, with their protections. The protections take effect at
 // now, and their results depend on nothing else but the records, so that every node that restores a shard gets the same.
 func Comparisons(now time.Time) (all []recovery.TableComparison) {
-	services := declared()
+	services := Declared()
 	followed := func(protect service.Protection) func(record.Reader, record.Record) (record.Mutation, error) {
 		return func(restored record.Reader, later record.Record) (record.Mutation, error) {
 			reapply := func(tx *txn.Tx) error { return protect(tx, later) }
@@ -34,7 +34,7 @@ func Comparisons(now time.Time) (all []recovery.TableComparison) {
 		}
 	}
 	for _, kind := range RestoredKinds() {
-		compared := recovery.TableComparison{Table: kind.Table}
+		compared := recovery.TableComparison{Table: kind.Table, Deletions: kind.ReapplyDeletions}
 		if kind.Reapply != nil {
 			compared.Reapply = followed(kind.Reapply)
 		}
@@ -54,7 +54,7 @@ func AfterRestore() (drop []record.Table, set map[record.Key][]byte) {
 
 // ErasureStep returns the function for recovery.ErasureOptions.Step.
 func ErasureStep(now time.Time) func(record.Reader, record.Subject) (record.Mutation, error) {
-	services := declared()
+	services := Declared()
 	others := slices.DeleteFunc(Catalogue(), func(t service.DeclaredType) bool {
 		return t.Service == identity.Coordinator
 	})

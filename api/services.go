@@ -53,6 +53,7 @@ import (
 	"vertebra/api/services/submissions"
 	"vertebra/api/services/summaries"
 	"vertebra/cluster"
+	"vertebra/cluster/base"
 	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
@@ -175,14 +176,14 @@ func (e *Edge) localView() people.ViewFunc {
 		return nil
 	}
 	return func(ctx context.Context, subject record.Subject, look func(record.Reader) error) error {
-		c, stale := e.config.Cluster, cluster.Freshness{Level: cluster.Positioned}
+		c, stale := e.config.Cluster, base.Freshness{Level: base.Positioned}
 		return backend.WithView(ctx, c, subject, stale, func(v backend.View) error {
 			// A restore starts a new era of log indexes, after its own writes.
 			own, isNode := v.(*cluster.View)
 			if isNode && own.Of != nil && own.Place.Index>>record.EraBits == own.Of.State.AppliedIndex()>>record.EraBits {
 				return look(v)
 			}
-			return backend.ViewFunc(c, cluster.Freshness{})(ctx, subject, look)
+			return backend.ViewFunc(c, base.Freshness{})(ctx, subject, look)
 		})
 	}
 }
@@ -203,7 +204,8 @@ func (e *Edge) deleteLists(ctx context.Context, application string) (had bool, e
 	if !e.cluster.Supports(versions.Release11) {
 		return false, nil
 	}
-	err = backend.Update(ctx, e.cluster, systems.ListsKey(application).Subject, func(tx *txn.Tx) (err error) {
+	subject, protected := systems.ListsKey(application).Subject, service.Protected(systems.RecordTypes()...)
+	err = backend.UpdateProtected(ctx, e.cluster, subject, protected, func(tx *txn.Tx) (err error) {
 		had, err = systems.DeleteAllLists(tx, application)
 		return err
 	})
@@ -256,5 +258,5 @@ func newDeliverer(e *Edge) *delivery.Deliverer {
 		}}
 }
 
-// declared constructs the services without a node. Only their declarations and hooks may be used.
-func declared() edge.Services { return services(&Edge{Edge: &edge.Edge{}}) }
+// Declared constructs the services without a node. Only their declarations and hooks may be used.
+func Declared() edge.Services { return services(&Edge{Edge: &edge.Edge{}}) }

@@ -14,6 +14,7 @@ import (
 	"vertebra/cluster"
 	"vertebra/cluster/backup"
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/base"
 	"vertebra/cluster/clustertest"
 	"vertebra/cluster/recovery"
 	"vertebra/storage/record"
@@ -27,7 +28,7 @@ func recordedProtections(t *testing.T, location string) []record.Protection {
 	clustertest.Pause(t, recordingTime)
 	a := clustertest.OpenArchive(t, location, nil)
 	id := clustertest.RestoreOptionsFor(t, a, archive.Choice{}).Moment.Backup.Cluster
-	all, err := a.Cluster(id).Protections(t.Context(), time.Time{}, func(err error) { t.Error(err) })
+	all, err := a.Cluster(id).Protections(t.Context(), time.Time{}, nil, func(err error) { t.Error(err) })
 	clustertest.NoError(t, err)
 	if len(all) == 0 {
 		t.Fatal("the archive has no protections")
@@ -192,8 +193,7 @@ func TestARestoreKeepsAFormerIdentityHidden(t *testing.T) {
 				for _, n := range numbers {
 					w.expect(w.readPatient(n.number), 404)
 					for _, kind := range w.kinds {
-						// An ended subscription returns, but shows its owner only what the owner has sent.
-						if kind.read != nil && kind.Description != "subscriptions" {
+						if kind.read != nil {
 							note(kind.Description+" of "+n.number, kind.read(w.lifeWorld, n))
 						}
 					}
@@ -237,7 +237,9 @@ func TestARestoredShardSharesItsProtections(t *testing.T) {
 		source, protectedTarget := patient(true), patient(false)
 		adopted := patient(true)
 		w.protect(protectedSource)
+		subscription := w.subscribeToMoves(onePatient + source.number)
 		clustertest.TakeBackup(t, w.Node.Node, backup.Job{Archive: location})
+		w.expect(w.askSubscription("Delete", subscription), 200)
 		w.expect(w.office("merge", mergeArgs(protectedSource.number, target.number)), 200)
 		w.expect(w.office("merge", mergeArgs(source.number, protectedTarget.number)), 200)
 		w.expect(w.office("new-identity", adoptionArgs(adopted.number)), 200)
@@ -248,7 +250,7 @@ func TestARestoredShardSharesItsProtections(t *testing.T) {
 		dir := host.Config().Dir
 		m, gone := w.restoreShardsOf(t, lost, host, location)
 		for _, shard := range m.Cut.Shards {
-			only := []cluster.ShardID{cluster.ShardID(shard.Shard)}
+			only := []base.ShardID{base.ShardID(shard.Shard)}
 			if !slices.Contains(gone, only[0]) {
 				continue
 			}
@@ -261,6 +263,7 @@ func TestARestoredShardSharesItsProtections(t *testing.T) {
 		clustertest.Until(t, "the shard is back", func() bool { return w.readPatient(source.number).Code < 500 })
 		w.expect(w.readPatient(source.number), 200, "id", source.number)
 		w.expect(w.readPatient(adopted.number), 404)
+		w.expect(w.askSubscription("Get", subscription), 404)
 		w.expectProtected("the restored number", source, true)
 		clustertest.Pause(t, recordingTime)
 		w.expectProtected("the number in a shard that kept running", target, true)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/backup/objstore"
 	"vertebra/cluster/datadir"
 	"vertebra/storage"
 	"vertebra/storage/record"
@@ -45,8 +46,10 @@ type LaterSource struct {
 type TableComparison struct {
 	Table record.Table
 	// If set, Reapply returns the part of a change to reapply, and must be idempotent. later is the record's later state.
-	// Its version is 0 if it was deleted, which is detected only in the control group.
+	// Its version is 0 if it was deleted.
 	Reapply func(restored record.Reader, later record.Record) (record.Mutation, error)
+	// Deletions makes a restore look for deleted records in every shard, and not only in the control group.
+	Deletions bool
 	// If set, Share is like Reapply for a shared protection. The key of later has the subject that receives it.
 	Share func(restored record.Reader, later record.Record) (record.Mutation, error)
 	// Changed and Reapplied are set by Restore.
@@ -75,7 +78,7 @@ func (r RestoreOptions) compareLater(ctx context.Context, states []*storage.Shar
 				continue
 			}
 			err := r.compareSlots(ctx, source, s, states)
-			if archive.IsDamage(err) {
+			if objstore.IsDamage(err) {
 				err = r.compareIntact(ctx, source, s, states, err)
 			}
 			if err != nil {
@@ -166,13 +169,12 @@ func (r RestoreOptions) compare(
 ) error {
 	old := since.UnixMicro()
 	records := []iter.Seq2[record.Record, error]{later.Records(c.Table, slots.Low, slots.High)}
-	if slots.Shard == 0 {
-		restored, err := states[0].View(states[0].AppliedIndex())
-		if err != nil {
-			return err
+	if slots.Shard == 0 || c.Deletions {
+		for _, state := range states {
+			if state != nil {
+				records = append(records, deleted(c.Table, slots, state, later))
+			}
 		}
-		defer restored.Close()
-		records = append(records, deleted(c.Table, restored, later))
 	}
 	for _, some := range records {
 		for now, err := range some {
@@ -212,7 +214,7 @@ func (r RestoreOptions) amendSubject(
 	cuts, slot := r.Moment.Cut.Shards, subject.Slot()
 	at := slices.IndexFunc(cuts, func(s archive.ShardCut) bool { return s.Low <= slot && slot <= s.High })
 	if at < 0 {
-		return fmt.Errorf("%w: the cut has no shard with slot %d", archive.ErrDamaged, slot)
+		return fmt.Errorf("%w: the cut has no shard with slot %d", objstore.ErrDamaged, slot)
 	}
 	if states[at] == nil {
 		return nil
@@ -224,10 +226,24 @@ func (r RestoreOptions) amendSubject(
 	return err
 }
 
-// deleted yields the keys of the control records that exist in before and not in later.
-func deleted(table record.Table, before, later *storage.View) iter.Seq2[record.Record, error] {
+// deleted yields the keys of the records in some slots that a restored shard has and a later one lacks. It skips the
+// slots that the later shard does not own, whose records are elsewhere.
+func deleted(
+	table record.Table, slots archive.ShardCut, restored *storage.Shard, later *storage.View,
+) iter.Seq2[record.Record, error] {
 	return func(yield func(record.Record, error) bool) {
-		for was, err := range before.Records(table, record.ControlSlot, record.ControlSlot) {
+		low := max(slots.Low, restored.Bounds().Low, later.Bounds().Low)
+		high := min(slots.High, restored.Bounds().High, later.Bounds().High)
+		if low > high {
+			return
+		}
+		before, err := restored.View(restored.AppliedIndex())
+		if err != nil {
+			yield(record.Record{}, err)
+			return
+		}
+		defer before.Close()
+		for was, err := range before.Records(table, low, high) {
 			var stays bool
 			if err == nil {
 				_, stays, err = later.Get(was.Key)

@@ -1,6 +1,7 @@
 package recovery_test
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"vertebra/cluster"
 	"vertebra/cluster/backup"
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/recovery"
@@ -79,12 +81,58 @@ func TestLaterChangesComeFromSuccessors(t *testing.T) {
 	})
 }
 
+// A record that has only moved to another shard must not count as deleted.
+func TestLaterDeletionsAreFoundAcrossASplit(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
+		n, location := StartPopulated(t, 1, func(c *cluster.Config) { c.Shards = 2 }), t.TempDir()
+		var want []record.Subject
+		for i := range 40 {
+			subject := record.Subject(fmt.Sprint("person ", i))
+			Update(t, n, subject, record.RequestID{}, Put(subject, "name", "york"))
+			if i%2 == 0 {
+				want = append(want, subject)
+			}
+		}
+		id := TakeBackup(t, n, backup.Job{Archive: location}).ID
+		Split(t, n, 1)
+		for _, subject := range want {
+			Update(t, n, subject, record.RequestID{}, func(record.Reader) (record.Mutation, error) {
+				return record.Mutation{Writes: []record.Write{{Key: PatientKey(subject)}}}, nil
+			})
+		}
+		backUpChange(t, n, location, "a", "newest")
+		slices.Sort(want)
+
+		for deletions, want := range map[bool][]record.Subject{true: want, false: nil} {
+			r := RestoreOptionsFor(t, OpenArchive(t, location, nil), archive.Choice{Backup: id})
+			later, err := recovery.FindLater(t.Context(), r.Archive, r.Moment, false, nil, time.Time{})
+			NoError(t, err)
+			var got []record.Subject
+			reapply := func(_ record.Reader, later record.Record) (record.Mutation, error) {
+				if later.Version == 0 {
+					got = append(got, later.Key.Subject)
+				}
+				return record.Mutation{}, nil
+			}
+			later.Tables = []recovery.TableComparison{
+				{Table: record.Demographics, Reapply: reapply, Deletions: deletions},
+			}
+			r.Later = later
+			NoError(t, recovery.Restore(t.Context(), r))
+			slices.Sort(got)
+			if !slices.Equal(got, want) {
+				t.Errorf("with Deletions %t, the deleted records are %q, want %q", deletions, got, want)
+			}
+		}
+	})
+}
+
 // recordChange writes a record, and records it in the archive of a backup as a protection.
 func recordChange(t *testing.T, n *cluster.Node, location, backupID string, subject record.Subject, name string) {
 	t.Helper()
 	Pause(t, time.Second)
 	Update(t, n, subject, record.RequestID{}, Put(subject, name, "york"))
-	view, err := n.View(t.Context(), subject, cluster.Freshness{})
+	view, err := n.View(t.Context(), subject, base.Freshness{})
 	NoError(t, err)
 	defer view.Close()
 	rec, _, err := view.Get(PatientKey(subject))

@@ -15,7 +15,7 @@ import (
 // Protection implements one rule: what a later change took from a caller's view stays out of it after a restore, under
 // every NHS number that the patient had. It reapplies the part of a change that protects a patient or revokes a
 // caller's access. It must be idempotent and never grant anything. tx is on the restored data, and later is the newest
-// version of the record, with version 0 if it was deleted.
+// version of the record, with version 0 if it was deleted; see RecordType.ReapplyDeletions.
 type Protection func(tx *txn.Tx, later record.Record) error
 
 // Sharing describes a protection that is stored under one NHS number, with an empty Rest, and covers all numbers of its

@@ -83,14 +83,14 @@ func putNote(tx *txn.Tx, of record.Key, now time.Time) {
 func (p ProtectedTables) protects(before record.Reader, w record.Write) (bool, error) {
 	kind, isProtected := p[w.Key.Table]
 	later := record.Record{Key: w.Key, Version: w.Version, Attributes: w.Attributes, Body: w.Body}
-	if !isProtected || !canReapply(later) {
+	if !isProtected || !kind.canReapply(later) {
 		return false, nil
 	}
 	reapplied, err := txn.Run(before, w.Key.Subject, func(tx *txn.Tx) error { return kind.Reapply(tx, later) })
 	return !reapplied.IsZero(), err
 }
 
-// canReapply reports whether a Protection accepts a version. A deletion counts only in the control group.
-func canReapply(later record.Record) bool {
-	return later.Version != 0 || later.Key.Subject.Slot() == record.ControlSlot
+// canReapply reports whether the type's Protection accepts a version of a record.
+func (t RecordType) canReapply(later record.Record) bool {
+	return later.Version != 0 || t.ReapplyDeletions || later.Key.Subject.Slot() == record.ControlSlot
 }

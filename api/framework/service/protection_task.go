@@ -50,7 +50,11 @@ func (p ProtectedTables) Work(r record.Reader, key record.Key) (NoteWork, error)
 		later = change
 	}
 	later.Key = noted
-	if !canReapply(later) {
+	erased, err := isErasedRecord(r, later)
+	if err != nil {
+		return nil, err
+	}
+	if erased || !p[noted.Table].canReapply(later) {
 		return func(context.Context, Store) error { return nil }, nil
 	}
 	own, err := p.protectionOf(later)
@@ -62,9 +66,19 @@ func (p ProtectedTables) Work(r record.Reader, key record.Key) (NoteWork, error)
 	}, err
 }
 
+// isErasedRecord reports whether a version is the deletion of an erased person's record. A restore repeats the erasure
+// itself, and an archive must not learn which records the person had.
+func isErasedRecord(r record.Reader, later record.Record) (bool, error) {
+	n, isPatient := fhir.ParseNumber(string(later.Key.Subject))
+	if later.Version != 0 || !isPatient {
+		return false, nil
+	}
+	return people.IsErased(r, n)
+}
+
 // protectionOf returns the part of a record that its Protection reads.
 func (p ProtectedTables) protectionOf(rec record.Record) (_ record.Protection, err error) {
-	if reduce := p[rec.Key.Table].ReapplyReads; reduce != nil {
+	if reduce := p[rec.Key.Table].ReapplyReads; reduce != nil && rec.Version != 0 {
 		rec, err = reduce(rec)
 	}
 	return record.NewProtection(rec), err

@@ -41,6 +41,9 @@ type RecordType struct {
 	// If set, Reapply preserves changes that a point-in-time restore must not undo. Reapplied describes them.
 	Reapply   Protection
 	Reapplied string
+	// ReapplyDeletions passes the deletions of a patient's records to Reapply too. It suits only records that never
+	// expire, because a restore cannot see why one is gone. Deletions in the control group are always passed.
+	ReapplyDeletions bool
 	// If set, ReapplyReads reduces a record to the part that Reapply reads, so that an archive gains nothing else with it.
 	ReapplyReads func(record.Record) (record.Record, error)
 	// If set, Sharing extends the protection to all NHS numbers of a patient. It requires Reapply.

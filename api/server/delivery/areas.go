@@ -25,7 +25,7 @@ func (d *Deliverer) setArea(ctx context.Context, change service.Registration[Req
 	}
 	service.AdminAudit(ctx).SetTarget(cmp.Or(r.Postcode, r.Practice))
 	var result Request
-	_, err := d.persistControl(ctx, events.AreasSubject, func(tx *txn.Tx) error {
+	_, err := d.update(ctx, events.AreasSubject, func(tx *txn.Tx) error {
 		stored, err := events.StoredArea(tx, r.Postcode, r.Practice)
 		if err != nil {
 			return err
@@ -43,7 +43,7 @@ func (d *Deliverer) loadSectors(ctx context.Context, r Request) (Response, error
 		return Response{}, badOperation("a request has either sectors, or a postcode or a practice")
 	}
 	service.AdminAudit(ctx).SetTarget(strconv.Itoa(len(r.Sectors)), "sectors")
-	resp, err := d.persistControl(ctx, events.AreasSubject, func(tx *txn.Tx) error {
+	resp, err := d.update(ctx, events.AreasSubject, func(tx *txn.Tx) error {
 		return events.LoadSectors(tx, r.Sectors)
 	})
 	if errors.Is(err, events.ErrInvalidSector) {

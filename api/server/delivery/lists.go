@@ -12,7 +12,6 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
-	"vertebra/api/server/backend"
 	"vertebra/api/server/registry"
 	"vertebra/api/services/events"
 	"vertebra/storage/record"
@@ -160,7 +159,7 @@ func (d *Deliverer) stateOf(ctx context.Context, s events.Subscription) (state s
 // unsubscribe ends a message or signal subscription.
 func (d *Deliverer) unsubscribe(ctx context.Context, r Request) (Response, error) {
 	service.AdminAudit(ctx).SetTarget(r.ID)
-	return Response{}, backend.Update(ctx, d.Cluster, events.SubjectOf(r.ID), func(tx *txn.Tx) error {
+	return d.update(ctx, events.SubjectOf(r.ID), func(tx *txn.Tx) error {
 		found, err := events.EndSubscription(tx, r.ID)
 		if err == nil && !found {
 			return &service.NoSuchObjectError{Reason: "there is no such subscription"}

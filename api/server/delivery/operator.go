@@ -14,7 +14,8 @@ import (
 	"vertebra/api/framework/txn"
 	"vertebra/api/server/backend"
 	"vertebra/api/services/events"
-	"vertebra/cluster"
+	"vertebra/cluster/base"
+	"vertebra/cluster/jobs/jobapi"
 	"vertebra/storage/record"
 )
 
@@ -29,7 +30,7 @@ type Request struct {
 	Webhook string    `json:"webhook,omitempty"`
 	Since   time.Time `json:"since,omitzero"`
 	// Cursor, if set, makes the replay paged. Pass the zero ID first, and then the cursor from each response.
-	Cursor *cluster.EventID `json:"behind,omitempty"`
+	Cursor *jobapi.EventID `json:"behind,omitempty"`
 	// Event is an event type, and Stage its new lifecycle stage.
 	Event string           `json:"event,omitempty"`
 	Stage events.Lifecycle `json:"stage,omitempty"`
@@ -61,7 +62,7 @@ type Response struct {
 	// Replayed is the number of deliveries queued again.
 	Replayed int `json:"replayed,omitempty"`
 	// Cursor is the cursor for the next page of a replay, or nil after the last.
-	Cursor *cluster.EventID `json:"behind,omitempty"`
+	Cursor *jobapi.EventID `json:"behind,omitempty"`
 	// ID and Secret describe a new webhook.
 	ID     string `json:"id,omitempty"`
 	Secret string `json:"secret,omitempty"`
@@ -131,7 +132,7 @@ func (d *Deliverer) Operate() (all []service.AdminCall) {
 
 // listHooks returns a page of webhooks, and whether they are paused.
 func (d *Deliverer) listHooks(ctx context.Context, behind string) (page []events.Subscription, paused bool, err error) {
-	err = backend.WithView(ctx, d.Cluster, events.RegistrySubject, cluster.Freshness{}, func(v backend.View) (err error) {
+	err = backend.WithView(ctx, d.Cluster, events.RegistrySubject, base.Freshness{}, func(v backend.View) (err error) {
 		if page, err = events.ListHooks(v, behind); err != nil {
 			return err
 		}
@@ -147,7 +148,7 @@ func (d *Deliverer) webhooks(ctx context.Context, behind string) (Response, erro
 	a := Response{Paused: paused}
 	for _, s := range page {
 		queue := events.HookSubject(s.ID)
-		err = errors.Join(err, backend.WithView(ctx, d.Cluster, queue, cluster.Freshness{}, func(v backend.View) error {
+		err = errors.Join(err, backend.WithView(ctx, d.Cluster, queue, base.Freshness{}, func(v backend.View) error {
 			status, err := events.ReadHookStatus(v, queue)
 			w := Webhook{ID: s.ID, Criteria: s.Criteria, URL: s.Endpoint, Failing: status.Failing, Reason: status.Reason}
 			if !status.Oldest.IsZero() {
@@ -183,12 +184,12 @@ func (d *Deliverer) deadLetters(ctx context.Context, query url.Values) (a Respon
 	}
 	if query.Has("from") {
 		a.Next, err = d.scanPage(ctx, record.DeadLetters, query.Get("from"), limit, func(rec record.Record) error {
-			letter, err := cluster.ReadDeadLetter(d.Cluster.Shard(rec.Key.Subject), rec)
+			letter, err := jobapi.ReadDeadLetter(d.Cluster.Shard(rec.Key.Subject), rec)
 			a.Letters = append(a.Letters, describeLetter(letter, rec))
 			return err
 		})
 	} else {
-		var first []cluster.DeadLetter
+		var first []jobapi.DeadLetter
 		first, err = l.DeadLetters(ctx, limit)
 		for _, letter := range first {
 			a.Letters = append(a.Letters, Letter{DeadLetter: letter})
@@ -230,11 +231,11 @@ func (d *Deliverer) replayTo(ctx context.Context, r Request) (a Response, err er
 	to, there := d.Post.Subject(r.Mailbox), false
 	if r.Webhook == "" {
 		var ods string
-		ods, err = d.Post.Owner(ctx, backend.ViewFunc(d.Cluster, cluster.Freshness{}), r.Mailbox)
+		ods, err = d.Post.Owner(ctx, backend.ViewFunc(d.Cluster, base.Freshness{}), r.Mailbox)
 		there = ods != ""
 	} else {
 		to = events.HookSubject(r.Webhook)
-		err = backend.WithView(ctx, d.Cluster, events.RegistrySubject, cluster.Freshness{}, func(v backend.View) (err error) {
+		err = backend.WithView(ctx, d.Cluster, events.RegistrySubject, base.Freshness{}, func(v backend.View) (err error) {
 			_, there, err = events.FindHook(v, r.Webhook)
 			return err
 		})
@@ -249,7 +250,7 @@ func (d *Deliverer) replayTo(ctx context.Context, r Request) (a Response, err er
 	if err != nil {
 		return a, err
 	}
-	if kept := d.Cluster.Now().Add(-cluster.DefaultKeep); r.Since.Before(kept) {
+	if kept := d.Cluster.Now().Add(-jobapi.DefaultKeep); r.Since.Before(kept) {
 		a.Note = "events are kept for a week, so those before " + kept.UTC().Format(time.RFC3339) + " may be missing"
 	}
 	if r.Webhook != "" {
@@ -265,10 +266,9 @@ func (d *Deliverer) replayTo(ctx context.Context, r Request) (a Response, err er
 	return a, err
 }
 
-// persistControl runs a transaction in the control group.
-func (d *Deliverer) persistControl(ctx context.Context, subject record.Subject, rule txn.Func) (Response, error) {
-	_, err := d.Cluster.Update(ctx, subject, record.RequestID{}, txn.Rule(subject, rule))
-	return Response{}, err
+// update runs an operator's transaction. What it takes from a subscriber outlives a restore.
+func (d *Deliverer) update(ctx context.Context, subject record.Subject, rule txn.Func) (Response, error) {
+	return Response{}, backend.UpdateProtected(ctx, d.Cluster, subject, service.Protected(events.RecordTypes()...), rule)
 }
 
 func (d *Deliverer) setStage(ctx context.Context, r Request) (Response, error) {
@@ -276,7 +276,7 @@ func (d *Deliverer) setStage(ctx context.Context, r Request) (Response, error) {
 	if err := events.CheckStage(r.Event, r.Stage); err != nil {
 		return Response{}, badOperation(err.Error())
 	}
-	a, err := d.persistControl(ctx, events.RegistrySubject, func(tx *txn.Tx) error { return events.SetStage(tx, r.Event, r.Stage) })
+	a, err := d.update(ctx, events.RegistrySubject, func(tx *txn.Tx) error { return events.SetStage(tx, r.Event, r.Stage) })
 	return a, toOperatorError(err)
 }
 
@@ -284,10 +284,10 @@ func (d *Deliverer) setSystem(ctx context.Context, r Request) (Response, error) 
 	switch {
 	case events.IsASID(r.ASID) && r.ODS != "":
 		service.AdminAudit(ctx).SetTarget(r.ASID, "for", r.ODS)
-		return d.persistControl(ctx, events.SystemKey(r.ASID).Subject, func(tx *txn.Tx) error { return events.SetSystem(tx, r.ASID, r.ODS) })
+		return d.update(ctx, events.SystemKey(r.ASID).Subject, func(tx *txn.Tx) error { return events.SetSystem(tx, r.ASID, r.ODS) })
 	case r.Council != "" && r.Mailbox != "":
 		service.AdminAudit(ctx).SetTarget(r.Council, "to", r.Mailbox)
-		return d.persistControl(ctx, events.AuthoritySubject, func(tx *txn.Tx) error { return events.SetAuthority(tx, r.Council, r.Mailbox) })
+		return d.update(ctx, events.AuthoritySubject, func(tx *txn.Tx) error { return events.SetAuthority(tx, r.Council, r.Mailbox) })
 	}
 	return Response{}, badOperation("an ASID of 12 digits and an organisation, or a local authority and a mailbox are needed")
 }
@@ -319,7 +319,7 @@ func (d *Deliverer) setWebhook(ctx context.Context, r Request) (a Response, err 
 	var key []byte
 	key, a.Secret = events.NewSecret()
 	now := d.Cluster.Now()
-	_, err = d.persistControl(ctx, events.RegistrySubject, func(tx *txn.Tx) error {
+	_, err = d.update(ctx, events.RegistrySubject, func(tx *txn.Tx) error {
 		return store(tx, a.ID, events.HookSettings{
 			Criteria: r.Criteria, URL: r.URL, Secret: key, Application: r.Application, Organisation: r.ODS,
 		}, now)
@@ -345,7 +345,7 @@ func isHookURL(text string) bool {
 // endWebhook deletes a webhook. Its next attempt withholds the signals that wait.
 func (d *Deliverer) endWebhook(ctx context.Context, id string) (Response, error) {
 	service.AdminAudit(ctx).SetTarget(id, "ends")
-	a, err := d.persistControl(ctx, events.RegistrySubject, func(tx *txn.Tx) error { return events.DeleteHook(tx, id) })
+	a, err := d.update(ctx, events.RegistrySubject, func(tx *txn.Tx) error { return events.DeleteHook(tx, id) })
 	if err != nil {
 		return a, err
 	}

@@ -2,8 +2,10 @@ package events_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
+	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/api/services/events"
 	"vertebra/storage/record"
@@ -124,4 +126,34 @@ func TestListsAreNotDeletedAfterAReset(t *testing.T) {
 	s.run(listedPatient, ward.Add)
 	s.run(listedPatient, clinic.Add)
 	s.expectStored(ward, true)
+}
+
+// The control group goes back on its own, while the members stay in shards that keep running.
+func TestReappliedDeletionsOfListsSpareTheOthers(t *testing.T) {
+	live, restored := listStore{t, recordtest.New()}, listStore{t, recordtest.New()}
+	members := map[string]events.Membership{}
+	for _, name := range []string{"old-deleted", "old"} {
+		members[name] = live.open("app", name)
+		restored.open("app", name)
+	}
+	live.run(members["old"].List.Subject(), members["old-deleted"].List.Delete)
+	members["new"], members["new-deleted"] = live.open("app", "new"), live.open("app", "new-deleted")
+	live.run(members["old"].List.Subject(), members["new-deleted"].List.Delete)
+
+	later, _, err := live.shard.Get(events.ListsKey("app"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	later.Key = events.ListsKey("app")
+	reapply := service.Protected(events.RecordTypes()...)[record.PatientLists].Reapply
+	restored.run(later.Key.Subject, func(tx *txn.Tx) error { return reapply(tx, later) })
+	for name, m := range members {
+		deleted, err := m.List.IsDeleted(restored.shard, m.Generation)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if deleted != strings.HasSuffix(name, "deleted") {
+			t.Errorf("the list %q counts as deleted: %t", name, deleted)
+		}
+	}
 }

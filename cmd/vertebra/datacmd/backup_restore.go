@@ -17,9 +17,10 @@ import (
 	"github.com/spf13/pflag"
 
 	"vertebra/api"
-	"vertebra/cluster"
 	"vertebra/cluster/backup"
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/backup/objstore"
+	"vertebra/cluster/base"
 	"vertebra/cluster/datadir"
 	"vertebra/cluster/recovery"
 	"vertebra/cmd/vertebra/adminapi"
@@ -109,7 +110,7 @@ func restoreCommand(p *cli.Program) *cobra.Command {
 			} else {
 				err = r.suggestIntact(ctx, r.whole(ctx), nil)
 			}
-			if errors.Is(err, archive.ErrKey) && keys != nil && isUnencrypted(ctx, args[0]) {
+			if errors.Is(err, objstore.ErrKey) && keys != nil && isUnencrypted(ctx, args[0]) {
 				return &cli.StatusError{Status: cli.ExitFailed, Err: fmt.Errorf("backup restore: %w; to encrypt the data "+
 					"directory of an unencrypted backup, pass --new-encryption-key-file instead", err)}
 			}
@@ -214,7 +215,7 @@ func (r *restoreOptions) selectMoment(ctx context.Context) (resumed *datadir.Res
 // suggestIntact extends an error about a missing or corrupt object with the newest point in time that can still be
 // restored. The choice is left to the operator, who may have another copy of the object.
 func (r *restoreOptions) suggestIntact(ctx context.Context, damage error, include func(archive.ShardCut) bool) error {
-	if !archive.IsDamage(damage) {
+	if !objstore.IsDamage(damage) {
 		return damage
 	}
 	fmt.Fprintln(r.Stderr, "the archive is damaged; searching for the newest intact point in time")
@@ -294,7 +295,7 @@ func (r *restoreOptions) whole(ctx context.Context) error {
 	}
 	_, err = fmt.Fprintf(r.Stdout, `%s %s
 Restrictions, opt-outs and revocations after %s are undone: reapply them before you admit clients.
-Later merges and new NHS numbers are lost like other writes. Ended subscriptions are back: end them again.
+Later merges, new NHS numbers and new subscriptions are lost like other writes. Redirected subscriptions have ended.
 Tokens and sessions have ended. No webhook is called until: vertebra events webhook resume
 No backups are taken until: vertebra backup schedule
 `, r.NodeID, next, archive.Stamp(r.Until()))
@@ -323,7 +324,7 @@ func (r *restoreOptions) reportProgress() {
 		done, total = 1, share.Shards // the plan comes from the control group
 		r.printShare(share)
 	}
-	r.OnShardLoaded = func(cluster.ShardID) {
+	r.OnShardLoaded = func(base.ShardID) {
 		mu.Lock()
 		defer mu.Unlock()
 		done++
@@ -359,7 +360,7 @@ func (r *restoreOptions) findLater(ctx context.Context, resumed *datadir.Restore
 		m := source.Moment
 		bytes, err := recovery.RestoreBytes(ctx, r.Archive, m)
 		size := "up to " + bytesText(bytes) + " more to read"
-		if archive.IsDamage(err) {
+		if objstore.IsDamage(err) {
 			size = "only in part, because of " + err.Error()
 		} else if err != nil {
 			return nil, err
@@ -408,15 +409,15 @@ func (r *restoreOptions) oneShard(ctx context.Context) (err error) {
 		return fmt.Errorf("cannot read the later protections (--exactly restores without them): %w", err)
 	}
 	err = recovery.RestoreShard(ctx, recovery.ShardRestoreOptions{
-		Archive: r.Archive, Moment: m, Shard: cluster.ShardID(r.shard), Dir: r.Dir, Keys: r.Keys,
+		Archive: r.Archive, Moment: m, Shard: base.ShardID(r.shard), Dir: r.Dir, Keys: r.Keys,
 		DryRun: r.dryRun, DiscardNewer: r.exactly,
 	})
 	if err == nil && !r.dryRun {
-		err = applyProtections(ctx, r.Stdout, r.Dir, r.Keys, []cluster.ShardID{cluster.ShardID(r.shard)}, protections)
+		err = applyProtections(ctx, r.Stdout, r.Dir, r.Keys, []base.ShardID{base.ShardID(r.shard)}, protections)
 	}
 	if err == nil && !r.dryRun {
 		err = applyErasures(ctx, r.Stdout, recovery.ErasureOptions{
-			Dir: r.Dir, Keys: r.Keys, Shards: []cluster.ShardID{cluster.ShardID(r.shard)},
+			Dir: r.Dir, Keys: r.Keys, Shards: []base.ShardID{base.ShardID(r.shard)},
 			Found: backup.RecoveredErasures{Since: m.Cut.Time, Erasures: found.Erasures, Unchecked: found.Unchecked},
 		})
 	}

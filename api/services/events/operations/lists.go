@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"google.golang.org/genproto/googleapis/api/httpbody"
 
@@ -108,6 +109,10 @@ func (s *signalsServer) RemoveFromList(ctx context.Context, r *vertebrav1.ListMe
 		listed, err := listedNumbers(ctx, c.Store().View, m)
 		if err != nil {
 			return err
+		}
+		if s.env.Supports(versions.Release11) { // a removal then leaves a note for the archives
+			note := record.ProtectionNote(m.Key(""), time.Time{})
+			ctx = prefetch.With(ctx, &prefetch.Hint{Keys: people.KeysOfEach(m.Key(""), note.Key)})
 		}
 		for _, l := range listed {
 			if err := changeOnce(ctx, c, r.GetName(), record.Subject(l.number), m.Remove); err != nil {

@@ -51,7 +51,7 @@ func (c MessagesConfig) New(env *service.Env) service.Module {
 	s := &messagesServer{env: env, config: c}
 	return service.Module{
 		Name:    "events",
-		Records: recordTypes(),
+		Records: events.RecordTypes(),
 		API: service.API{
 			Prefix: messagesPrefix, Encode: encodeResponse, ContentTypeOptional: true,
 			ContentTypes: []string{events.FormatXML, "application/xml+fhir", events.FormatJSON, "application/json+fhir"},

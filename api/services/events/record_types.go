@@ -1,13 +1,12 @@
-package operations
+package events
 
 import (
 	"vertebra/api/framework/service"
-	"vertebra/api/services/events"
 	"vertebra/storage/record"
 )
 
-// recordTypes declares the service's kinds of record.
-func recordTypes() []service.RecordType {
+// RecordTypes declares the service's kinds of record.
+func RecordTypes() []service.RecordType {
 	return []service.RecordType{{
 		Table: record.Subscriptions, Description: "subscriptions",
 		Auxiliary: []record.Table{record.SubscriptionAliases, record.SubscriptionOwners, record.SubscriptionQueues},
@@ -20,8 +19,10 @@ func recordTypes() []service.RecordType {
 		Life: &service.LifeEvents{
 			Merge: service.MergeCombines, Unmerge: service.UnmergeSeparates, Death: service.DeathKeeps,
 			Restriction: service.RestrictionSuspends, NewIdentity: service.NewIdentityLeaves,
-			Retire: events.EndSubscriptions,
+			Retire: EndSubscriptions,
 		},
+		Reapply: reapplySubscription, Reapplied: "ended or narrowed",
+		ReapplyDeletions: true, ReapplyReads: onlyAudience,
 	}, {
 		Table: record.PatientLists, Description: "memberships of lists",
 		Retention: service.Retention{
@@ -33,12 +34,13 @@ func recordTypes() []service.RecordType {
 			Merge: service.MergeCombines, Unmerge: service.UnmergeSeparates, Death: service.DeathKeeps,
 			Restriction: service.RestrictionSuspends, NewIdentity: service.NewIdentityLeaves,
 		},
+		Reapply: reapplyList, Reapplied: "removals of members and lists", ReapplyDeletions: true,
 	}, service.InternalTables("the settings of event delivery",
 		record.Systems, record.EventStages, record.Areas).Kept(service.KeptAsConfiguration()),
 		service.InternalTables("large events, and the queues of webhooks",
 			record.EventParts, record.Hooks, record.HookQueues).Kept(service.Retention{
 			Period: "events 30 days; queues until delivered, or 3 days", Why: "delivery may be repeated",
 			Erasure: service.ErasureDeletes,
-			Traces:  []service.Trace{events.HookTrace(), events.TransferTrace()},
+			Traces:  []service.Trace{HookTrace(), TransferTrace()},
 		})}
 }

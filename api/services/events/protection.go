@@ -1,0 +1,169 @@
+package events
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/txn"
+	"vertebra/storage/record"
+)
+
+// After a restore, a subscriber receives only the events that it would have received both at the restored moment and at
+// the newest one. Later subscriptions and members of lists are lost like any other write.
+
+// reapplySubscription is the service.Protection of a subscription.
+func reapplySubscription(tx *txn.Tx, later record.Record) error {
+	if later.Key.Subject != RegistrySubject {
+		// An explicit subscription never changes, and its ID is all that its removal needs.
+		if later.Version == 0 && tx.Version(later.Key) != 0 {
+			remove(tx, storedSubscription{Subscription{ID: strings.Clone(later.Key.Rest)}, later.Key})
+		}
+		return nil
+	}
+	restored, found, err := find(tx, later.Key.Rest)
+	if err != nil {
+		return err
+	}
+	if !found {
+		return nil
+	}
+	if later.Version == 0 {
+		remove(tx, restored)
+		return nil
+	}
+	newest, err := subscriptionTable.Value(later)
+	if err != nil {
+		return err
+	}
+	return restored.narrow(tx, newest)
+}
+
+// narrow reduces a subscription to the events that a later version delivers too. It ends a subscription that has moved
+// to another recipient or to other events, because adopting those would grant access. A webhook gets its later secret.
+func (h storedSubscription) narrow(tx *txn.Tx, later Subscription) error {
+	if !h.hasRecipientOf(later) {
+		remove(tx, h)
+		return nil
+	}
+	s := h.Subscription
+	s.Secret = later.Secret
+	switch {
+	case covers(later.Criteria, h.Criteria):
+		// The criteria are the same or wider.
+	case covers(h.Criteria, later.Criteria):
+		if err := s.setCriteria(later.Criteria); err != nil {
+			return err
+		}
+	default:
+		remove(tx, h)
+		return nil
+	}
+	if s.Criteria == h.Criteria && bytes.Equal(s.Secret, h.Secret) {
+		return nil
+	}
+	subscriptionTable.Put(tx, h.key, s)
+	if before := identicalKey(h.Subscription); s.Service == Signals && before != identicalKey(s) {
+		tx.BlindDelete(before)
+		tx.Put(record.Write{Key: identicalKey(s)})
+	}
+	return nil
+}
+
+// hasRecipientOf reports whether two versions of a subscription deliver to the same place, under the same rights. The
+// workflow in a mailbox's endpoint makes no difference.
+func (s Subscription) hasRecipientOf(other Subscription) bool {
+	isSameMailbox := s.Mailbox() != "" && s.Mailbox() == other.Mailbox()
+	isSamePlace := isSameMailbox || s.Endpoint == other.Endpoint
+	return isSamePlace && s.Application == other.Application && s.Organisation == other.Organisation
+}
+
+// covers reports whether the criteria wide match every event that narrow matches. Only those of signals can change.
+func covers(wide, narrow string) bool {
+	if wide == narrow {
+		return true
+	}
+	w, wideErr := ParseFilter(wide)
+	n, narrowErr := ParseFilter(narrow)
+	if wideErr != nil || narrowErr != nil {
+		return false
+	}
+	isMissing := func(t Term) bool { return !slices.Contains(n.Terms, t) }
+	return w.Type == n.Type && !slices.ContainsFunc(w.Terms, isMissing)
+}
+
+// setCriteria replaces the criteria, also in the resource that the subscriber reads.
+func (s *Subscription) setCriteria(criteria string) error {
+	s.Criteria = criteria
+	if s.Service == Hooks { // it has no resource
+		return nil
+	}
+	resource, err := fhir.ParseJSON(s.Resource)
+	if err != nil {
+		return txn.ErrCorrupt
+	}
+	resource.Set("criteria", fhir.NewString(criteria))
+	s.Resource = resource.JSON()
+	return nil
+}
+
+// onlyAudience drops the resource from a stored subscription. reapplySubscription does not read it, and it has free
+// text.
+func onlyAudience(rec record.Record) (record.Record, error) {
+	s, err := subscriptionTable.Value(rec)
+	if err != nil {
+		return record.Record{}, err
+	}
+	s.Resource = nil
+	rec.Body, err = txn.MarshalVerbatim(s)
+	return rec, err
+}
+
+// reapplyList is the service.Protection of a membership, and of the record of an application's lists.
+func reapplyList(tx *txn.Tx, later record.Record) error {
+	if later.Key.Subject.Slot() == record.ControlSlot {
+		return reapplyListDeletions(tx, later)
+	}
+	if later.Version == 0 && tx.Version(later.Key) != 0 {
+		tx.Delete(later.Key)
+	}
+	return nil
+}
+
+// reapplyListDeletions makes a generation of a list count as deleted if it does in either version of the record. The
+// others keep their entries, even the later ones. An entry alone grants nothing, and without it the members would count
+// as stale in shards that have not gone back.
+func reapplyListDeletions(tx *txn.Tx, later record.Record) error {
+	if later.Version == 0 { // without the record, the members of deleted lists would match again
+		return nil
+	}
+	newest, err := ownedListsTable.Value(later)
+	if err != nil {
+		return err
+	}
+	restored, _, err := ownedListsTable.Get(tx, later.Key)
+	if err != nil {
+		return err
+	}
+	both := ownedLists{Owner: newest.Owner, Deletions: max(restored.Deletions, newest.Deletions)}
+	both.Generations = map[string]uint64{}
+	hasDeleted := newest.Deletions > restored.Deletions
+	for name, generation := range restored.Generations {
+		if newest.isDeleted(name, generation) {
+			hasDeleted = true
+		} else {
+			both.Generations[name] = generation
+		}
+	}
+	if !hasDeleted {
+		return nil
+	}
+	for name, generation := range newest.Generations {
+		if !restored.isDeleted(name, generation) {
+			both.Generations[name] = generation
+		}
+	}
+	ownedListsTable.Put(tx, later.Key, both)
+	return nil
+}
