@@ -52,12 +52,6 @@ func (m Mailbox) address() Address {
 	return Address{ID: m.ID, Name: m.Name, ODS: m.ODS, Receives: m.Receives}
 }
 
-// WithSecretsOf returns m with the secrets of a later registration, so that a restore does not revive leaked ones.
-func (m Mailbox) WithSecretsOf(later Mailbox) (Mailbox, bool) {
-	m.Password, m.SharedKey = later.Password, later.SharedKey
-	return m, true
-}
-
 // Accepts reports whether the mailbox receives a workflow.
 func (a Address) Accepts(workflow string) bool {
 	return slices.Contains(a.Receives, workflow) || slices.Contains(a.Receives, "*")
@@ -171,10 +165,15 @@ func Register(tx *txn.Tx, m Mailbox) error {
 		}
 		tx.Delete(addressKey(owner, m.ID))
 	}
+	putRegistration(tx, was, m)
+	return nil
+}
+
+// putRegistration stores a registration in place of was, with its entries in the directory.
+func putRegistration(tx *txn.Tx, was, m Mailbox) {
 	mailboxTable.Put(tx, registryKey(m.ID), m)
 	addressTable.Put(tx, addressKey(m.ODS, m.ID), m.address())
 	indexWorkflows(tx, was, m)
-	return nil
 }
 
 // maxListed limits a page of the directory.

@@ -2,6 +2,8 @@ package mailboxes
 
 import (
 	"errors"
+	"reflect"
+	"slices"
 	"strings"
 
 	"vertebra/api/framework/service"
@@ -34,14 +36,41 @@ func Remove(tx *txn.Tx, id string) error {
 	return nil
 }
 
-// Reapply is the [service.Protection] of a registration. A restore revives neither old secrets nor a removed mailbox.
+// Reapply is the [service.Protection] of a registration. A restore revives neither a removed mailbox, nor old secrets,
+// nor a workflow that was taken away.
 func Reapply(tx *txn.Tx, later record.Record) error {
-	if later.Version != 0 {
-		return service.NarrowAccess(Mailbox.WithSecretsOf)(tx, later)
+	id := strings.TrimPrefix(string(later.Key.Subject), string(RegistrySubject("")))
+	restored, found, err := Find(tx, id)
+	if err != nil {
+		return err
 	}
-	err := Remove(tx, strings.TrimPrefix(string(later.Key.Subject), string(RegistrySubject(""))))
-	if errors.Is(err, ErrNoMailbox) {
+	if !found {
 		return nil
 	}
-	return err
+	if later.Version == 0 {
+		return Remove(tx, id)
+	}
+	newest, err := mailboxTable.Value(later)
+	if err != nil {
+		return err
+	}
+	m := restored
+	m.Password, m.SharedKey = newest.Password, newest.SharedKey
+	m.Sends, m.Receives = commonWorkflows(m.Sends, newest.Sends), commonWorkflows(m.Receives, newest.Receives)
+	m.Strict = m.Strict || newest.Strict
+	if !reflect.DeepEqual(m, restored) {
+		putRegistration(tx, restored, m)
+	}
+	return nil
+}
+
+// commonWorkflows returns the workflows that two lists both allow.
+func commonWorkflows(restored, later []string) []string {
+	switch {
+	case slices.Contains(later, "*"):
+		return restored
+	case slices.Contains(restored, "*"):
+		return later
+	}
+	return service.Intersect(restored, later)
 }

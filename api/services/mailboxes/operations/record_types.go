@@ -24,6 +24,6 @@ func recordTypes() []service.RecordType {
 		Table: record.Mailboxes, Description: "mailboxes",
 		Auxiliary: []record.Table{record.MailboxAddresses, record.MailboxNonces},
 		Retention: service.KeptAsConfiguration(),
-		Reapply:   mailboxes.Reapply, Reapplied: "removals, and new passwords and keys",
+		Reapply:   mailboxes.Reapply, Reapplied: "removals, workflows taken away, and new secrets",
 	}}
 }
