@@ -96,7 +96,9 @@ func TestErasure(t *testing.T) {
 			w.checkErased(s, before, person, merged)
 			clustertest.CheckIntegrity(t, s.Node.Node)
 		}
-		clustertest.CompareAll(t, w.Node.Node)
+		if nodes > 1 {
+			clustertest.CompareAll(t, w.Node.Node)
+		}
 	})
 }
 
