@@ -72,7 +72,9 @@ func (c Cluster) Protections(
 	// An object from before the point in time is read in case a clock was behind, but its key may have been retired, and
 	// an operator may have deleted it.
 	precedes := func(name string) bool { return timeOfID(path.Base(name)).Add(time.Second).Before(since) }
-	names, err := c.protectionNames(ctx, func(newest time.Time) bool { return !isWellBefore(newest, since) })
+	// The folder may have a million earlier objects, and a recovery waits only a minute for an archive.
+	after := since.Add(-clockMargin).UTC().Format(idTime)
+	names, err := c.protectionNames(ctx, after, func(newest time.Time) bool { return !isWellBefore(newest, since) })
 	if err != nil {
 		return nil, err
 	}
@@ -116,9 +118,12 @@ func (c Cluster) Protections(
 // isWellBefore reports whether one time precedes another, even if they are from the clocks of different leaders.
 func isWellBefore(a, b time.Time) bool { return a.Before(b.Add(-clockMargin)) }
 
-// protectionNames returns the sorted names of the objects of protections for whose newest time include is true.
-func (c Cluster) protectionNames(ctx context.Context, include func(newest time.Time) bool) ([]string, error) {
-	items, err := c.archive.store.list(ctx, c.protectionsFolder())
+// protectionNames returns the sorted names of the objects of protections that follow a name, and that include selects
+// by their newest time.
+func (c Cluster) protectionNames(
+	ctx context.Context, after string, include func(newest time.Time) bool,
+) ([]string, error) {
+	items, err := c.archive.store.listAfter(ctx, c.protectionsFolder(), after)
 	var names []string
 	for _, item := range items {
 		if protectionsPattern.MatchString(item.Name) && include(timeOfID(item.Name)) {

@@ -192,7 +192,8 @@ func (s *Survey) findMarkers(ctx context.Context, c Cluster) error {
 		s.markers = append(s.markers, c.writerName(epoch))
 	}
 	if len(s.kept) > 0 && s.unreadable == nil {
-		contained, err := c.protectionNames(ctx, func(newest time.Time) bool { return isWellBefore(newest, s.kept[0].Time) })
+		isContained := func(newest time.Time) bool { return isWellBefore(newest, s.kept[0].Time) }
+		contained, err := c.protectionNames(ctx, "", isContained)
 		if err != nil {
 			return err
 		}

@@ -162,7 +162,7 @@ func TestALostObjectOfProtectionsIsReported(t *testing.T) {
 		for _, at := range []float64{1, 2} {
 			previous = must(c.PutProtections(t.Context(), previous, []record.Protection{{Subject: "p", Time: minute(at)}}))
 		}
-		lose(c, must(c.protectionNames(t.Context(), minute(1).Equal))[0])
+		lose(c, must(c.protectionNames(t.Context(), "", minute(1).Equal))[0])
 		skipped := 0
 		if found := must(c.Protections(t.Context(), minute(0), nil, func(error) { skipped++ })); len(found) != 1 || skipped != 1 {
 			t.Errorf("%s: found %d, and skipped %d", how, len(found), skipped)

@@ -18,6 +18,7 @@ import (
 
 	"vertebra/cluster/backup/objstore"
 	"vertebra/consensus/pacing"
+	"vertebra/storage/record"
 )
 
 // faultyStore replaces those methods of a Store for which it has a function.
@@ -211,5 +212,23 @@ func TestAMinimalS3Server(t *testing.T) {
 	}
 	if a.VersioningWarning() == "" {
 		t.Error("the delete markers were not noticed")
+	}
+}
+
+func TestEarlierProtectionsAreNotListed(t *testing.T) {
+	a, store := openFaulty(t)
+	c, since := a.Cluster("c1"), time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)
+	for _, age := range []time.Duration{48 * time.Hour, clockMargin, 0} {
+		must(c.PutProtections(t.Context(), "", []record.Protection{{Time: since.Add(-age)}}))
+	}
+	listed := 0
+	store.list = func(ctx context.Context, folder, after string) ([]objstore.Item, error) {
+		items, err := store.Store.List(ctx, folder, after)
+		listed += len(items)
+		return items, err
+	}
+	found := must(c.Protections(t.Context(), since, nil, func(err error) { t.Error(err) }))
+	if len(found) != 2 || listed != 2 {
+		t.Errorf("found %d protections among %d objects, want 2 of each", len(found), listed)
 	}
 }
