@@ -1,7 +1,6 @@
-package api
+package e2e
 
 import (
-	"flag"
 	"fmt"
 	"go/ast"
 	"go/parser"
@@ -12,13 +11,14 @@ import (
 	"strings"
 	"testing"
 
+	"vertebra/api"
 	"vertebra/api/framework/service"
 	"vertebra/storage/record"
 )
 
 // serviceTables returns the names of the tables that do not belong to packages cluster and storage.
 func serviceTables(t *testing.T) map[record.Table]string {
-	file, err := parser.ParseFile(token.NewFileSet(), "../storage/record/key.go", nil, 0)
+	file, err := parser.ParseFile(token.NewFileSet(), "../../storage/record/key.go", nil, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -39,7 +39,7 @@ func serviceTables(t *testing.T) map[record.Table]string {
 
 func TestEveryTableIsDeclaredOnce(t *testing.T) {
 	declarations := map[record.Table]int{}
-	for _, kind := range Catalogue() {
+	for _, kind := range api.Catalogue() {
 		needsTable := kind.Internal == "" || kind.Reapply != nil
 		if (kind.Internal == "") != (kind.Description != "") || needsTable != (kind.Table != 0) {
 			t.Errorf("table %d needs either a description or the reason why it is internal", kind.Table)
@@ -66,7 +66,7 @@ func TestEveryPatientRecordStatesItsLifeEvents(t *testing.T) {
 		record.ServiceCapacities: true, record.DirectoryPostcodes: true, record.Retention: true, record.Revocations: true,
 		record.PseudonymKeys: true,
 	}
-	for _, kind := range RestoredKinds() {
+	for _, kind := range api.RestoredKinds() {
 		if kind.Internal != "" {
 			continue
 		}
@@ -81,14 +81,18 @@ func TestEveryPatientRecordStatesItsLifeEvents(t *testing.T) {
 }
 
 func TestDeclarationsAgreeWithEachOther(t *testing.T) {
-	rules := VisibilityPolicy()
-	for _, kind := range RestoredKinds() {
+	rules := api.VisibilityPolicy()
+	for _, kind := range api.RestoredKinds() {
 		// Recalls read submitted activity themselves.
 		if recalled := kind.Recall.Administrations != nil || kind.Table == record.Activities; recalled != kind.Table.FeedsRecallIndex() {
 			t.Errorf("%s: the declaration and Table.FeedsRecallIndex disagree about recalls", kind.Description)
 		}
 		if (kind.Reapply == nil) != (kind.Reapplied == "") {
 			t.Errorf("%s: Reapply and Reapplied require each other", kind.Description)
+		}
+		expires := kind.Retention.Setting.Name != "" || kind.Retention.Expiring != nil
+		if kind.ReapplyDeletions && (kind.Reapply == nil || expires) {
+			t.Errorf("%s: ReapplyDeletions requires Reapply, and records that never expire", kind.Description)
 		}
 		for _, name := range append(kind.Export.Types, kind.Part.Types...) {
 			if rules.Rule(name).Type == "" {
@@ -125,7 +129,7 @@ func TestUnstatedLifeEventsAreInvalid(t *testing.T) {
 
 func TestEveryRecordTypeStatesItsRetention(t *testing.T) {
 	settings, traced := map[string]bool{}, map[record.Table]bool{}
-	for _, s := range declared() {
+	for _, s := range api.Declared() {
 		for _, kind := range s.Records {
 			for _, table := range kind.Retention.Expiring {
 				if s.Hooks.Timers[table] == nil && s.Hooks.Tasks[table] == nil {
@@ -134,7 +138,7 @@ func TestEveryRecordTypeStatesItsRetention(t *testing.T) {
 			}
 		}
 	}
-	for _, kind := range Catalogue() {
+	for _, kind := range api.Catalogue() {
 		name, r := kind.Description+kind.Internal, kind.Retention
 		if len(kind.Tables()) == 0 {
 			continue
@@ -161,8 +165,6 @@ func TestEveryRecordTypeStatesItsRetention(t *testing.T) {
 	}
 }
 
-var rewrite = flag.Bool("rewrite", false, "write the generated tables into the manual")
-
 // retentionTables returns the manual's tables by their first line: the schedule, and what an erasure leaves.
 func retentionTables() map[string]string {
 	const schedule = "| records | kept | why | setting, in years |\n"
@@ -171,7 +173,7 @@ func retentionTables() map[string]string {
 	var rules []string
 	names := map[string][]string{} // by rule, so that records with the same one share a row
 	var ofPatients, others service.Catalogue
-	for _, kind := range Catalogue() {
+	for _, kind := range api.Catalogue() {
 		if kind.Life != nil && kind.Internal == "" {
 			ofPatients = append(ofPatients, kind)
 		} else {
@@ -201,7 +203,7 @@ func retentionTables() map[string]string {
 }
 
 func TestManualHasTheRetentionSchedule(t *testing.T) {
-	const path = "../docs/operations/retention.md"
+	const path = "../../docs/operations/retention.md"
 	stored, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
@@ -218,7 +220,7 @@ func TestManualHasTheRetentionSchedule(t *testing.T) {
 	if *rewrite {
 		err = os.WriteFile(path, []byte(page), 0o644)
 	} else if page != string(stored) {
-		t.Error("the tables are out of date: run go test ./api -run TestManualHasTheRetentionSchedule -rewrite")
+		t.Error("the tables are out of date: run go test ./api/e2e -run TestManualHasTheRetentionSchedule -rewrite")
 	}
 	if err != nil {
 		t.Fatal(err)
