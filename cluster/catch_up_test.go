@@ -1,7 +1,6 @@
 package cluster_test
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -40,35 +39,6 @@ func (d *gatedDisk) Rename(from, to string) error {
 	return d.FS.Rename(from, to)
 }
 
-// restores counts the snapshots of shard 1 that a node logs as received.
-type restores struct {
-	mu    sync.Mutex
-	count int
-	// If set, installed runs after each snapshot, before the replica applies any entry.
-	installed func()
-}
-
-func (r *restores) Enabled(context.Context, slog.Level) bool { return true }
-func (r *restores) WithAttrs([]slog.Attr) slog.Handler       { return r }
-func (r *restores) WithGroup(string) slog.Handler            { return r }
-
-func (r *restores) Handle(_ context.Context, line slog.Record) error {
-	if strings.HasPrefix(line.Message, "installed a snapshot") {
-		line.Attrs(func(a slog.Attr) bool {
-			if a.Key == "shard" && fmt.Sprint(a.Value.Any()) == "1" {
-				r.mu.Lock()
-				r.count++
-				if r.installed != nil {
-					r.installed()
-				}
-				r.mu.Unlock()
-			}
-			return true
-		})
-	}
-	return nil
-}
-
 // A shard is transferred only once, even if the writes during the transfer far exceed the normal log retention.
 func TestACopyIsNotOutrunByWriters(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
@@ -80,7 +50,7 @@ func TestACopyIsNotOutrunByWriters(t *testing.T) {
 		Populate(t, nodes[0], 60)
 		disk := &gatedDisk{FS: storage.NewMemFS(), arrived: make(chan struct{}), open: make(chan struct{})}
 		config := NetworkConfig(t, t.TempDir(), "n3", small, func(c *cluster.Config) { c.FS = disk })
-		counted := &restores{}
+		counted := &SnapshotLog{}
 		config.Logger = slog.New(counted)
 		joined := Join(t, nodes[0], config)
 		select {
@@ -89,7 +59,7 @@ func TestACopyIsNotOutrunByWriters(t *testing.T) {
 			t.Fatal("no state is sent")
 		}
 		term := replicaOf(nodes[0], 1).Group().Term()
-		leader, _ := leading(t, nodes)
+		leader, _ := Leading(t, nodes)
 		before := leader.Table().Shards()[1].Local().Group().LastIndex()
 		for i := range 300 {
 			subject := record.Subject(fmt.Sprint("s", i%60))
@@ -105,11 +75,9 @@ func TestACopyIsNotOutrunByWriters(t *testing.T) {
 		})
 		Settle(t, nodes[0])
 		CheckAllPatients(t, []*cluster.Node{joined}, 60)
-		counted.mu.Lock()
-		if counted.count < 1 || counted.count > leaders || written < 300 {
-			t.Errorf("the state came %d times from %d leaders while %d entries were written", counted.count, leaders, written)
+		if counted.Count() < 1 || counted.Count() > leaders || written < 300 {
+			t.Errorf("the state came %d times from %d leaders while %d entries were written", counted.Count(), leaders, written)
 		}
-		counted.mu.Unlock()
 		Until(t, "the log is compacted", func() bool {
 			first, last, err := leader.Host().Store.Log(1).Bounds()
 			return err == nil && last-first <= 100
@@ -142,7 +110,7 @@ func TestAReplicaThatComesBackIsEmpty(t *testing.T) {
 		case <-time.After(30 * time.Second):
 			t.Fatal("no state is sent")
 		}
-		leader, _ := leading(t, nodes)
+		leader, _ := Leading(t, nodes)
 		raw, err := leader.Control().HandleRPC(t.Context(), rpc.CallGroups, nil)
 		var text struct{ Leads []placement.Group }
 		if err = errors.Join(err, json.Unmarshal(raw, &text)); err != nil || len(text.Leads) == 0 {

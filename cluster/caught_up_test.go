@@ -35,22 +35,22 @@ func TestVoterWithoutStateIsBehind(t *testing.T) {
 		if err := nodes[2].AwaitServing(starting); !errors.Is(err, base.ErrCatchingUp) {
 			t.Errorf("the node's start ends with %v", err)
 		}
-		if s := currentStatus(t, nodes[0]); s.Healthy || s.CanStop("n2").CanStop {
+		if s := CurrentStatus(t, nodes[0]); s.Healthy || s.CanStop("n2").CanStop {
 			t.Errorf("the status relies on n3:\n%s%s", s.Text(), s.CanStop("n2").Text())
 		}
-		before := tenures(nodes)[id]
+		before := Tenures(nodes)[id]
 		err := nodes[0].TransferLeader(t.Context(), merged, "n3")
 		if err == nil || !strings.Contains(err.Error(), "stays pinned") || !strings.Contains(err.Error(), "has not caught up") {
 			t.Errorf("a transfer to n3: %v", err)
 		}
-		if after := tenures(nodes)[id]; after != before {
+		if after := Tenures(nodes)[id]; after != before {
 			t.Errorf("the leader changed from %v to %v", before, after)
 		}
 
 		r := replicaOf(nodes[2], merged)
 		NoError(t, r.Group().Membership.TriggerElection(t.Context(), r.Server))
 		Pause(t, time.Second)
-		if after := tenures(nodes[:2])[id]; after.term < before.term+2 {
+		if after := Tenures(nodes[:2])[id]; after.Term < before.Term+2 {
 			t.Fatalf("n3 did not win and hand over: the tenure was %v, and is %v", before, after)
 		}
 		for _, n := range nodes {

@@ -59,7 +59,7 @@ func TestFastClockDoesNotAdvanceShardTime(t *testing.T) {
 			return true
 		})
 
-		leader, _ := leading(t, nodes)
+		leader, _ := Leading(t, nodes)
 		clock := clocks[leader.Identity().Node]
 		clock.Shift(day)
 		check("set while it leads")
@@ -68,7 +68,7 @@ func TestFastClockDoesNotAdvanceShardTime(t *testing.T) {
 
 		clock.Shift(-2 * day)
 		reported(leader, false, true)
-		Until(t, "who is behind leads nothing", func() bool { return led(leader) == 0 })
+		Until(t, "who is behind leads nothing", func() bool { return Led(leader) == 0 })
 		check("behind")
 	})
 }

@@ -36,7 +36,7 @@ func startFarReader(t *testing.T, nodes int, changes ...func(*cluster.Config)) *
 		at := slices.IndexFunc(f.nodes, func(n *cluster.Node) bool {
 			return n.Config().DataCentre == "dc1" && n.Table().ShardByID(s.ID).Local() != nil
 		})
-		pinLeader(t, f.nodes, s.ID, f.nodes[at].Config().NodeID)
+		PinLeader(t, f.nodes, s.ID, f.nodes[at].Config().NodeID)
 	}
 	for _, n := range f.nodes {
 		Find(t, n, FieldName, "nobody", 1)

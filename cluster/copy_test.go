@@ -31,14 +31,14 @@ type heldCopy struct {
 	receiver  *cluster.Node
 	disks     []*labdisk.Disk
 	release   func()
-	snapshots *restores
+	snapshots *SnapshotLog
 
 	mu    sync.Mutex
 	conns []net.Conn // those that n1 and n2 have dialled
 }
 
 func startHeldCopy(t *testing.T) *heldCopy {
-	c := &heldCopy{snapshots: &restores{}}
+	c := &heldCopy{snapshots: &SnapshotLog{}}
 	small := func(config *cluster.Config) {
 		config.RaftLimits = consensus.Limits{SnapshotEntries: 20, TrailingEntries: 5, RetainedEntries: retainedEntries}
 		config.Shards, config.Voters, config.DiskFloorBytes = 1, 3, 1<<20
@@ -117,9 +117,7 @@ func (c *heldCopy) finish(t *testing.T) int {
 	if left, text := c.status(t); left.Phase != "" {
 		t.Errorf("the finished copy is still shown:\n%s", text)
 	}
-	c.snapshots.mu.Lock()
-	defer c.snapshots.mu.Unlock()
-	return c.snapshots.count
+	return c.snapshots.Count()
 }
 
 // A replica needs one snapshot, although its shard receives several times the limit for retention meanwhile.
@@ -132,7 +130,7 @@ func TestACopyNeedsOneSnapshot(t *testing.T) {
 			}
 		},
 		"the leader changes": func(t *testing.T, c *heldCopy) {
-			leader, _ := leading(t, c.nodes)
+			leader, _ := Leading(t, c.nodes)
 			other := c.nodes[1-slices.Index(c.nodes, leader)]
 			NoError(t, leader.TransferLeader(t.Context(), 1, other.Identity().Node))
 			c.write(t)
@@ -190,7 +188,7 @@ func TestASnapshotLeavesAReplicaStale(t *testing.T) {
 		c.write(t)
 		r := replicaOf(c.receiver, 1)
 		shard.MarkFresh(r, time.Now())
-		c.snapshots.installed = func() {
+		c.snapshots.Installed = func() {
 			if r.IsCurrent() {
 				t.Error("the replica is current before it has the writes since the snapshot")
 			}

@@ -68,7 +68,7 @@ func startCutHolder(t *testing.T, nodes int, change func(*cluster.Config)) *cutH
 		c.subjects = append(c.subjects, subject)
 	}
 	for id := range base.ShardID(3) {
-		pinLeader(t, c.nodes, id, "n1")
+		PinLeader(t, c.nodes, id, "n1")
 	}
 	return c
 }

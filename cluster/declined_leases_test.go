@@ -62,7 +62,7 @@ func TestWritesDoNotWaitForADecliningNode(t *testing.T) {
 		f.expectWrites(ann, 20, 40, 60)
 
 		// A leader that declines still waits for the lease that it has granted in dc2, except for a write from there.
-		pinLeader(t, f.nodes, 1, "n3")
+		PinLeader(t, f.nodes, 1, "n3")
 		f.expectWrites(ann, 110, 110, 70)
 		f.waits("a read at the leader", true, read)
 		f.waits("a read at its follower", false, func() { Get(t, f.nodes[1], ann, base.Freshness{}) })
@@ -73,7 +73,7 @@ func TestWritesDoNotWaitForADecliningNode(t *testing.T) {
 func TestPlacementAllowsForDeclinedLeases(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		nodes := StartCluster(t, 3, NewCentres(t, 3).Configure, OneShard)
-		Pause(t, measuredAfter)
+		Pause(t, MeasuredAfter)
 		nodes[2].DeclineLeases(true)
 		for range 300 {
 			Update(t, nodes[1], "ann", record.RequestID{}, Put("ann", "ann", "leeds"))

@@ -43,7 +43,7 @@ func TestDeposedLeaderKeepsDeliveryOrder(t *testing.T) {
 		release := sync.OnceFunc(func() { close(released) })
 		t.Cleanup(release)
 		Settle(t, nodes[0])
-		leader, _ := leading(t, nodes)
+		leader, _ := Leading(t, nodes)
 		n := nodes[slices.IndexFunc(nodes, func(n *cluster.Node) bool { return n != leader })]
 		deposed.Store(n.Host())
 		p.SetClosed("x", true)
@@ -94,7 +94,7 @@ func TestADeposedLeaderCollectsOnce(t *testing.T) {
 				return m, nil
 			})
 		}
-		leader, _ := leading(t, nodes)
+		leader, _ := Leading(t, nodes)
 		n := nodes[slices.IndexFunc(nodes, func(n *cluster.Node) bool { return n != leader })]
 		Get(t, n, "s", base.Freshness{})
 		r, collection := n.Table().Shards()[1].Local(), record.Command{Kind: record.KindCollect}
@@ -124,7 +124,7 @@ func TestDeposedLeaderDoesNotCompleteScan(t *testing.T) {
 	disks := &faultyDisks{disks: map[string]*labdisk.Disk{}}
 	nodes := StartCluster(t, 3, disks.config, townToo, func(c *cluster.Config) { c.Shards, c.MaxVersion = 1, versions.Oldest })
 	Settle(t, nodes[0])
-	sick, _ := leading(t, nodes)
+	sick, _ := Leading(t, nodes)
 	healthy := nodes[slices.IndexFunc(nodes, func(n *cluster.Node) bool { return n != sick })]
 	disks.set(t, sick, diskfault.Faults{FsyncDelay: diskfault.Duration(time.Hour)})
 	Update(t, healthy, "s", record.RequestID{}, Put("s", "ann", "leeds"))

@@ -37,16 +37,16 @@ func startFailingCentre(t *testing.T, count, centre int, changes ...func(*cluste
 	f.nodes = StartCluster(t, count, append([]func(*cluster.Config){f.Configure, TwoShards}, changes...)...)
 	Settle(t, f.nodes[0])
 	for _, s := range f.nodes[0].Table().Shards() {
-		pinLeader(t, f.nodes, s.ID, f.voterInCentre(s.ID))
+		PinLeader(t, f.nodes, s.ID, f.voterInCentre(s.ID))
 		NoError(t, f.write(t.Context(), f.nodes[0], s.ID, "first"))
 	}
 	for _, n := range f.nodes {
 		Find(t, n, FieldName, "nobody", 1)
 	}
 	Pause(t, 3*time.Second)
-	for id, led := range tenures(f.nodes) {
-		if led.node != f.voterInCentre(id) {
-			t.Fatalf("%s leads shard %d in spite of the pin", led.node, id)
+	for id, led := range Tenures(f.nodes) {
+		if led.Node != f.voterInCentre(id) {
+			t.Fatalf("%s leads shard %d in spite of the pin", led.Node, id)
 		}
 	}
 	return f
@@ -228,7 +228,7 @@ func TestShortPausesCauseNoElection(t *testing.T) {
 		nodes := StartCluster(t, 3, OneShard, WithCuttableLinks(links))
 		Settle(t, nodes[0])
 		Pause(t, 5*time.Second)
-		leader, _ := leading(t, nodes)
+		leader, _ := Leading(t, nodes)
 		link := links[leader.Config().NodeID]
 		pauseRepeatedly(t, nodes, func() {
 			link.SetCut(true)
@@ -312,8 +312,8 @@ func TestAWriteDoesNotWaitAtAFormerLeader(t *testing.T) {
 			}
 		}
 		f.centre = 1 // the loss of its other leaderships would reveal the silence
-		pinLeader(t, f.nodes, 0, f.voterInCentre(0))
-		pinLeader(t, f.nodes, 2, f.voterInCentre(2))
+		PinLeader(t, f.nodes, 0, f.voterInCentre(0))
+		PinLeader(t, f.nodes, 2, f.voterInCentre(2))
 		for id := range base.ShardID(3) {
 			NoError(t, f.write(t.Context(), client, id, "second"))
 		}

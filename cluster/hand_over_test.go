@@ -26,7 +26,7 @@ func TestNoPlannedTransferGoesToTheEndOfABrokenLink(t *testing.T) {
 		RunSimulated(t, c.name, func(t *testing.T) {
 			centres := NewCentres(t, 3)
 			nodes := StartCluster(t, 3, OneShard, centres.Configure)
-			pinLeader(t, nodes, 1, "n2")
+			PinLeader(t, nodes, 1, "n2")
 			planned := nodes[1].Control().Directory.Load().Placement.Version + 1
 			c.fail(centres)
 			Pause(t, time.Second)

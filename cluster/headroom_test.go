@@ -28,7 +28,7 @@ func repeatUntilCleanup(t *testing.T, step func(context.Context)) {
 
 func TestCopiesSlowDownWhileALinkHasAQueue(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
-		nodes := StartCluster(t, 3, onOwnHost(t, 1))
+		nodes := StartCluster(t, 3, OnOwnHost(t, 1))
 		Settle(t, nodes[0])
 		scheduler := nodes[0].Scheduler()
 		repeatUntilCleanup(t, func(ctx context.Context) {
@@ -38,7 +38,7 @@ func TestCopiesSlowDownWhileALinkHasAQueue(t *testing.T) {
 		if rate := scheduler.CopyRate(); rate < 4*background.MinSendRate {
 			t.Errorf("the rate is %d MiB/s on idle links", rate>>20)
 		}
-		degrade(t, nodes[0], nodes[2], simnet.Conditions{Delay: 20 * time.Millisecond})
+		Degrade(t, nodes[0], nodes[2], simnet.Conditions{Delay: 20 * time.Millisecond})
 		Pause(t, 10*time.Second)
 		if rate := scheduler.CopyRate(); rate != background.MinSendRate {
 			t.Errorf("the rate is %d MiB/s although a link has a queue", rate>>20)

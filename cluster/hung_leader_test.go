@@ -19,7 +19,7 @@ func TestWritesInFlightToHungLeader(t *testing.T) {
 		lines := map[string]*Link{}
 		nodes := StartCluster(t, 3, func(c *cluster.Config) { c.Shards = 1 }, WithCuttableLinks(lines))
 		Settle(t, nodes[0])
-		leader, _ := leading(t, nodes)
+		leader, _ := Leading(t, nodes)
 		line := lines[leader.Identity().Node]
 		t.Cleanup(func() { line.SetCut(false) })
 		type write struct {

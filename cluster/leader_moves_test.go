@@ -71,20 +71,20 @@ func TestLeadersLeaveADistantCentreSoon(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		c := startSickCluster(t, 3)
 		Pause(t, 20*time.Second) // the links are measured, and the planner may move the leaders again
-		before, distant := tenures(c.nodes), simnet.Conditions{Delay: 100 * time.Millisecond}
+		before, distant := Tenures(c.nodes), simnet.Conditions{Delay: 100 * time.Millisecond}
 		for conditions, lasts := range map[simnet.Conditions]time.Duration{distant: 2 * time.Second, {Loss: 0.005}: 10 * time.Second} {
 			restore := c.around(0, conditions)
 			c.offer(lasts, 0)
 			restore()
 			Pause(t, 5*time.Second)
-			if after := tenures(c.nodes); !maps.Equal(after, before) {
+			if after := Tenures(c.nodes); !maps.Equal(after, before) {
 				t.Fatalf("%+v for %v moved the leaders from %v to %v", conditions, lasts, before, after)
 			}
 		}
 		defer c.around(0, distant)()
 		Pause(t, 10*time.Second)
 		for id := range before {
-			if _, left := tenures(c.nodes[1:])[id]; !left {
+			if _, left := Tenures(c.nodes[1:])[id]; !left {
 				t.Errorf("shard %d has no leader outside the distant data centre", id)
 			}
 		}
@@ -99,7 +99,7 @@ func TestWritesArePipelinedAfterTheNearestVoterIsLost(t *testing.T) {
 		RunSimulated(t, leader+" leads", func(t *testing.T) {
 			f := startFailingCentre(t, 3, 0)
 			for _, node := range []string{"n2", "n3", leader} {
-				pinLeader(t, f.nodes, 1, node)
+				PinLeader(t, f.nodes, 1, node)
 				NoError(t, f.write(t.Context(), f.nodes[0], 1, node))
 			}
 			Pause(t, time.Second)

@@ -48,7 +48,7 @@ func TestAShardOutlivesItsLeaderWhileAVoterIsBehind(t *testing.T) {
 		nodes := StartCluster(t, 4, between.lay, func(c *cluster.Config) { c.Shards, c.Voters = 1, 3 })
 		Populate(t, nodes[0], 3)
 		Settle(t, nodes[0])
-		leader, subject := leading(t, nodes)
+		leader, subject := Leading(t, nodes)
 		if err := leader.TransferLeader(t.Context(), 1, leader.Identity().Node); err != nil { // pin the leadership
 			t.Fatal(err)
 		}

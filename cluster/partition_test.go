@@ -52,7 +52,7 @@ func TestReadsWhereANodeIsCutOff(t *testing.T) {
 			nodes := StartCluster(t, 3, func(c *cluster.Config) { c.Shards = 1 }, WithCuttableLinks(lines))
 			Populate(t, nodes[0], 3)
 			Settle(t, nodes[0])
-			gone, subject := leading(t, nodes)
+			gone, subject := Leading(t, nodes)
 			if !ofLeader {
 				for _, n := range nodes {
 					if n != gone {

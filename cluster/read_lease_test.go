@@ -50,7 +50,7 @@ func TestWritesWaitForLeaseExpiry(t *testing.T) {
 			Settle(t, nodes[0])
 			// The new cluster is still moving its leaders, which could delay the write until the lease has expired anyway.
 			Pause(t, 5*time.Second)
-			writer, _ := leading(t, nodes)
+			writer, _ := Leading(t, nodes)
 			nodes = slices.DeleteFunc(nodes, func(n *cluster.Node) bool { return n == writer })
 			holder, next := nodes[0], nodes[1]
 			takeLease(t, holder, "ann")

@@ -193,7 +193,7 @@ func TestAFollowerShowsNothingBeforeItsLeader(t *testing.T) {
 		nodes := StartCluster(t, 3, OneShard)
 		Update(t, nodes[0], "ann", record.RequestID{}, Put("ann", "ann", "leeds"))
 		Settle(t, nodes[0])
-		pinLeader(t, nodes, 1, "n1")
+		PinLeader(t, nodes, 1, "n1")
 		leader, follower := nodes[0].Table().Shards()[1].Local(), nodes[1].Table().Shards()[1].Local()
 		resume := leader.StallApply()
 		var writer sync.WaitGroup

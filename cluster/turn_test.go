@@ -60,7 +60,7 @@ func TestATurnThatIsNotTakenIsGivenBack(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		nodes := StartCluster(t, 3, func(c *cluster.Config) { c.Shards, c.Clock = 1, patientClock{} })
 		Settle(t, nodes[0])
-		leader, _ := leading(t, nodes)
+		leader, _ := Leading(t, nodes)
 		nodes = slices.DeleteFunc(nodes, func(n *cluster.Node) bool { return n == leader })
 		asks, led := nodes[0].Table().Shards()[1], nodes[1].Table().Shards()[1]
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

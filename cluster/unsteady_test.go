@@ -58,7 +58,7 @@ func (c *sickCluster) awaitHealth() {
 	c.t.Helper()
 	Until(c.t, "the leaders and leases are in place", func() bool {
 		waited := c.offer(5*time.Second, noCentre).waited.Load()
-		s := currentStatus(c.t, c.nodes[0])
+		s := CurrentStatus(c.t, c.nodes[0])
 		misplaced := slices.ContainsFunc(s.Shards, func(of placement.ShardStatus) bool {
 			leader, _ := s.Node(of.Leader)
 			return of.Leader != of.Preferred || of.ID != 0 && leader.DataCentre != "dc1"
@@ -169,7 +169,7 @@ func (c *sickCluster) slowDisks(centre int, delay time.Duration) (restore func()
 
 // unsteady returns the nodes that the status marks.
 func (c *sickCluster) unsteady(from int) (nodes []int) {
-	for i, n := range currentStatus(c.t, c.nodes[from]).Nodes {
+	for i, n := range CurrentStatus(c.t, c.nodes[from]).Nodes {
 		if n.Unsteady != "" {
 			nodes = append(nodes, i)
 		}
@@ -236,7 +236,7 @@ func (c *sickCluster) check(s sickness) {
 	restore := s.begin(c)
 	defer restore()
 	c.offer(time.Minute, s.centre)
-	before := tenures(c.nodes)
+	before := Tenures(c.nodes)
 	counts := c.offer(*sickFor, s.centre)
 	reads, waited := counts.reads.Load(), counts.waited.Load()
 	writes, slow := counts.writes.Load(), counts.slowWrites.Load()
@@ -245,8 +245,8 @@ func (c *sickCluster) check(s sickness) {
 	if counts.failed.Load() > 0 || !s.distant && (100*waited > reads || 25*slow > writes) {
 		t.Error("the healthy data centres are affected")
 	}
-	for id, after := range tenures(c.nodes) {
-		if after.term > before[id].term+1 {
+	for id, after := range Tenures(c.nodes) {
+		if after.Term > before[id].Term+1 {
 			t.Errorf("the leader of shard %d was %v, and is %v", id, before[id], after)
 		}
 	}
@@ -255,7 +255,7 @@ func (c *sickCluster) check(s sickness) {
 		blamed[node%3] = true
 	}
 	if !slices.Equal(slices.Sorted(maps.Keys(blamed)), s.blamed) {
-		t.Errorf("want the data centres %v marked:\n%s", s.blamed, currentStatus(t, c.nodes[observer]).Text())
+		t.Errorf("want the data centres %v marked:\n%s", s.blamed, CurrentStatus(t, c.nodes[observer]).Text())
 	}
 	restore()
 	c.awaitHealth()
@@ -272,15 +272,15 @@ func TestSharedFaultsMarkNoNode(t *testing.T) {
 	} {
 		RunSimulated(t, name, func(t *testing.T) {
 			c := startSickCluster(t, 3)
-			before := tenures(c.nodes)
+			before := Tenures(c.nodes)
 			defer together(c.around(0, conditions), c.between(1, 2, conditions))()
 			for end := time.Now().Add(2 * *sickFor); time.Now().Before(end); {
 				c.offer(20*time.Second, noCentre)
 				if len(c.unsteady(0)) > 0 {
-					t.Fatal(currentStatus(t, c.nodes[0]).Text())
+					t.Fatal(CurrentStatus(t, c.nodes[0]).Text())
 				}
 			}
-			if after := tenures(c.nodes); conditions.Jitter == 0 && !maps.Equal(before, after) { // jitter adds distance
+			if after := Tenures(c.nodes); conditions.Jitter == 0 && !maps.Equal(before, after) { // jitter adds distance
 				t.Errorf("the leaders %v became %v", before, after)
 			}
 		})

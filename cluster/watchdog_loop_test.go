@@ -65,7 +65,7 @@ func TestStalledRaftLoop(t *testing.T) {
 	})
 	Populate(t, nodes[0], 30)
 	Settle(t, nodes[0])
-	sick, subject := leading(t, nodes)
+	sick, subject := Leading(t, nodes)
 	written := writes(nodes, subject)
 	end := logs[sick.Identity().Node].set()
 	t.Cleanup(end) // before the node is closed
@@ -80,7 +80,7 @@ func TestStalledRaftLoop(t *testing.T) {
 		count := 0
 		for _, n := range nodes {
 			if n != sick {
-				count += led(n)
+				count += Led(n)
 			}
 		}
 		return count == 4

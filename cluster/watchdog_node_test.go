@@ -56,33 +56,6 @@ func (s *faultyDisks) set(t testing.TB, n *cluster.Node, f diskfault.Faults) {
 	t.Cleanup(func() { _ = disk.Set(diskfault.Faults{}) })
 }
 
-// led counts the shards that a node leads, the control group too.
-func led(n *cluster.Node) (count int) {
-	for _, s := range n.Table().Shards() {
-		if r := s.Local(); r != nil && r.Established() {
-			count++
-		}
-	}
-	return count
-}
-
-// leading returns a node that leads a data shard, and a subject of it.
-func leading(t testing.TB, nodes []*cluster.Node) (leader *cluster.Node, subject record.Subject) {
-	t.Helper()
-	Until(t, "somebody leads", func() bool { // an election may be in progress
-		for _, leader = range nodes {
-			for i := range 100 {
-				subject = record.Subject(fmt.Sprint("w", i))
-				if r := leader.Table().ShardOf(subject).LocalLeader(); r != nil && r.Established() {
-					return true
-				}
-			}
-		}
-		return false
-	})
-	return leader, subject
-}
-
 // handOversOf returns the number of leadership transfers by a node's watchdog.
 func handOversOf(t testing.TB, n *cluster.Node) (sum float64) {
 	t.Helper()
@@ -166,14 +139,14 @@ func TestASlowLeaderHandsOver(t *testing.T) {
 			nodes := StartCluster(t, 3, disks.config)
 			Populate(t, nodes[0], 30)
 			Settle(t, nodes[0])
-			sick, subject := leading(t, nodes)
+			sick, subject := Leading(t, nodes)
 			end := writes(nodes, subject)
 			disks.set(t, sick, faults)
 			began := time.Now()
 			others := func() (sum int) {
 				for _, n := range nodes {
 					if n != sick {
-						sum += led(n)
+						sum += Led(n)
 					}
 				}
 				return sum
@@ -183,7 +156,7 @@ func TestASlowLeaderHandsOver(t *testing.T) {
 			writeWithout(t, nodes, sick, subject)
 			Until(t, "the node says that it is slow", func() bool { return cluster.IsSlow(sick) })
 			disks.set(t, sick, diskfault.Faults{})
-			Until(t, "it leads again", func() bool { return !cluster.IsSlow(sick) && led(sick) > 0 })
+			Until(t, "it leads again", func() bool { return !cluster.IsSlow(sick) && Led(sick) > 0 })
 			gap, acked, errs := end()
 			t.Logf("handed over after %v, longest gap between writes %v, %d written", handed.Round(time.Millisecond), gap.Round(time.Millisecond), acked)
 			if len(errs) > 0 {
@@ -232,12 +205,12 @@ func TestAllNodesSlow(t *testing.T) {
 		nodes := StartCluster(t, 3, disks.config)
 		Populate(t, nodes[0], 1)
 		Settle(t, nodes[0])
-		allLed := func() bool { return led(nodes[0])+led(nodes[1])+led(nodes[2]) == 4 }
+		allLed := func() bool { return Led(nodes[0])+Led(nodes[1])+Led(nodes[2]) == 4 }
 		for range 2 { // one may lose an election before it transfers anything
 			Until(t, "all shards are led", allLed)
-			n, _ := leading(t, nodes)
+			n, _ := Leading(t, nodes)
 			cluster.Quarantine(n)
-			Until(t, "the slow one leads nothing", func() bool { return led(n) == 0 })
+			Until(t, "the slow one leads nothing", func() bool { return Led(n) == 0 })
 		}
 		// Check that the watchdog acted, and not only the planner. The counter increases after the new leader takes
 		// over.
@@ -293,7 +266,7 @@ func TestASlowNodeLeadsForOneThatCannotWrite(t *testing.T) {
 					return slices.ContainsFunc(nodes, func(of *cluster.Node) bool { return !n.Host().Peers.Loads()[of.Host().Server].Slow })
 				})
 			})
-			sick, subject := leading(t, nodes)
+			sick, subject := Leading(t, nodes)
 			end := writes(nodes, subject)
 			disks.set(t, sick, faults)
 			Until(t, "another leads the shard", func() bool {
@@ -339,7 +312,7 @@ func TestAFullDisk(t *testing.T) {
 			nodes := StartCluster(t, 3, disks.config)
 			Populate(t, nodes[0], 30)
 			Settle(t, nodes[0])
-			sick, subject := leading(t, nodes)
+			sick, subject := Leading(t, nodes)
 			end := writes(nodes, subject)
 			disks.set(t, sick, faults)
 			began := time.Now()
@@ -347,7 +320,7 @@ func TestAFullDisk(t *testing.T) {
 			others := func() (sum int) {
 				for _, n := range nodes {
 					if n != sick {
-						sum += led(n)
+						sum += Led(n)
 					}
 				}
 				return sum
@@ -364,7 +337,7 @@ func TestAFullDisk(t *testing.T) {
 				reads.Add(1)
 			}
 			disks.set(t, sick, diskfault.Faults{})
-			Until(t, "it takes writes and leads again", func() bool { return !cluster.IsReadOnly(sick) && led(sick) > 0 })
+			Until(t, "it takes writes and leads again", func() bool { return !cluster.IsReadOnly(sick) && Led(sick) > 0 })
 			gap, acked, errs := end()
 			t.Logf("%s: handed over after %v, longest gap between writes %v, %d written, %d read there", name, handed.Round(time.Millisecond), gap.Round(time.Millisecond), acked, reads.Load())
 			if len(errs) > 0 {
@@ -390,7 +363,7 @@ func TestAFullLeaderTriesAgain(t *testing.T) {
 		nodes := StartCluster(t, 3, disks.config)
 		Populate(t, nodes[0], 1)
 		Settle(t, nodes[0])
-		sick, subject := leading(t, nodes)
+		sick, subject := Leading(t, nodes)
 		for _, s := range sick.Table().Shards() {
 			for _, other := range nodes {
 				s.Local().AsLeader.Transfers.Note(other.Host().Server, time.Now())
@@ -399,7 +372,7 @@ func TestAFullLeaderTriesAgain(t *testing.T) {
 		end := writes(nodes, subject)
 		little := uint64(1 << 19)
 		disks.set(t, sick, diskfault.Faults{AvailableBytes: &little})
-		Until(t, "others lead all shards", func() bool { return led(sick) == 0 })
+		Until(t, "others lead all shards", func() bool { return Led(sick) == 0 })
 		if gap, _, errs := end(); gap > gapMost || len(errs) > 0 {
 			t.Errorf("no write for %v, errors %v", gap, errs)
 		}

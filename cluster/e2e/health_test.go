@@ -1,4 +1,4 @@
-package cluster_test
+package e2e
 
 import (
 	"context"
@@ -21,33 +21,11 @@ import (
 	"vertebra/storage/record"
 )
 
-// hostOf returns the simulated host of a node that was started with onOwnHost.
-func hostOf(t testing.TB, id string) *simnet.Host {
-	return SimulatedHost(t).Network().Host("127.0.1." + strings.TrimPrefix(id, "n"))
-}
-
-// onOwnHost gives each node its own host, so that the links between them can fail.
-func onOwnHost(t testing.TB, shards int) func(*cluster.Config) {
-	return func(c *cluster.Config) {
-		host := hostOf(t, c.NodeID)
-		c.Shards = shards
-		c.Network.Peer, c.Network.GossipTransport, c.Network.Dial = host.Listen(7000), host.Listen(0), host.Dial
-		c.Network.PeerAddress = c.Network.Peer.Addr().String()
-	}
-}
-
-// degrade applies conditions to one direction of a link, until the result is called or the test ends.
-func degrade(t testing.TB, from, to *cluster.Node, c simnet.Conditions) (restore func()) {
-	restore = hostOf(t, from.Identity().Node).To(hostOf(t, to.Identity().Node)).Degrade(c)
-	t.Cleanup(restore)
-	return restore
-}
-
 // restartOnHost starts a node that was started with onOwnHost and has been closed. It gossips at a new port, and may
 // not be ready yet.
 func restartOnHost(t testing.TB, was, peer *cluster.Node) *cluster.Node {
 	t.Helper()
-	config := NetworkConfig(t, filepath.Dir(was.Config().Dir), was.Config().NodeID, onOwnHost(t, was.Config().Shards))
+	config := NetworkConfig(t, filepath.Dir(was.Config().Dir), was.Config().NodeID, OnOwnHost(t, was.Config().Shards))
 	config.Network.Join = []string{peer.Control().Connections.Gossip.Address()}
 	n, err := cluster.Start(t.Context(), config)
 	if err != nil {
@@ -55,15 +33,6 @@ func restartOnHost(t testing.TB, was, peer *cluster.Node) *cluster.Node {
 	}
 	t.Cleanup(func() { _ = n.Close() })
 	return n
-}
-
-func currentStatus(t testing.TB, n *cluster.Node) placement.Status {
-	t.Helper()
-	s, err := n.Status(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	return s
 }
 
 // mentions reports whether a problem of the given severity contains all the words.
@@ -116,21 +85,21 @@ func TestEveryNodeServesAcrossACutLink(t *testing.T) {
 			if c.bothWays {
 				testenv.SkipIfShort(t)
 			}
-			nodes := StartCluster(t, 3, onOwnHost(t, 3))
+			nodes := StartCluster(t, 3, OnOwnHost(t, 3))
 			Settle(t, nodes[0])
 			nodes = controlLeaderFirst(t, nodes)
 			a, b, third := nodes[c.from], nodes[c.to], nodes[3-c.from-c.to]
-			restores := []func(){degrade(t, a, b, simnet.Conditions{Cut: true})}
+			restores := []func(){Degrade(t, a, b, simnet.Conditions{Cut: true})}
 			if c.bothWays {
-				restores = append(restores, degrade(t, b, a, simnet.Conditions{Cut: true}))
+				restores = append(restores, Degrade(t, b, a, simnet.Conditions{Cut: true}))
 			}
 			Pause(t, 45*time.Second)
-			if led(third) != 4 {
-				t.Errorf("the node that reaches both ends leads %d of 4 shards", led(third))
+			if Led(third) != 4 {
+				t.Errorf("the node that reaches both ends leads %d of 4 shards", Led(third))
 			}
 			for _, n := range nodes {
 				checkServes(t, n)
-				s := currentStatus(t, n)
+				s := CurrentStatus(t, n)
 				if !mentions(s, placement.Risk, "link", a.Identity().Node, b.Identity().Node) || mentions(s, placement.Risk, "lost") ||
 					s.CanStop(third.Identity().Node).CanStop || !s.CanStop(a.Identity().Node).CanStop || n.Control().Monitor.CheckReady() != nil {
 					t.Errorf("ready: %v\n%s", n.Control().Monitor.CheckReady(), s.Text())
@@ -139,7 +108,7 @@ func TestEveryNodeServesAcrossACutLink(t *testing.T) {
 			for _, restore := range restores {
 				restore()
 			}
-			Until(t, "the leaders are spread again", func() bool { return IsSettled(t, third) && led(a) > 0 && led(b) > 0 })
+			Until(t, "the leaders are spread again", func() bool { return IsSettled(t, third) && Led(a) > 0 && Led(b) > 0 })
 		})
 	}
 }
@@ -147,11 +116,11 @@ func TestEveryNodeServesAcrossACutLink(t *testing.T) {
 // In a ring of four nodes no leader reaches all others, so requests must be relayed.
 func TestRequestsAreRelayedIfNoLeaderReachesAll(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
-		nodes := StartCluster(t, 4, onOwnHost(t, 2))
+		nodes := StartCluster(t, 4, OnOwnHost(t, 2))
 		Settle(t, nodes[0])
 		nodes = controlLeaderFirst(t, nodes)
-		degrade(t, nodes[0], nodes[2], simnet.Conditions{Cut: true})
-		degrade(t, nodes[1], nodes[3], simnet.Conditions{Cut: true})
+		Degrade(t, nodes[0], nodes[2], simnet.Conditions{Cut: true})
+		Degrade(t, nodes[1], nodes[3], simnet.Conditions{Cut: true})
 		Pause(t, time.Minute)
 		ready := 0
 		for _, n := range nodes {
@@ -168,14 +137,14 @@ func TestRequestsAreRelayedIfNoLeaderReachesAll(t *testing.T) {
 
 func TestStatusNamesANodeOnASlowNetwork(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
-		nodes := StartCluster(t, 3, onOwnHost(t, 1), func(c *cluster.Config) { c.DataCentre = "leeds" })
+		nodes := StartCluster(t, 3, OnOwnHost(t, 1), func(c *cluster.Config) { c.DataCentre = "leeds" })
 		Settle(t, nodes[0])
 		for _, other := range nodes[:2] {
-			degrade(t, other, nodes[2], simnet.Conditions{Delay: 150 * time.Millisecond})
-			degrade(t, nodes[2], other, simnet.Conditions{Delay: 150 * time.Millisecond})
+			Degrade(t, other, nodes[2], simnet.Conditions{Delay: 150 * time.Millisecond})
+			Degrade(t, nodes[2], other, simnet.Conditions{Delay: 150 * time.Millisecond})
 		}
 		Pause(t, 30*time.Second)
-		if s := currentStatus(t, nodes[0]); !mentions(s, placement.Note, "n3 (leeds) has a slow link to n1 and n2") {
+		if s := CurrentStatus(t, nodes[0]); !mentions(s, placement.Note, "n3 (leeds) has a slow link to n1 and n2") {
 			t.Error(s.Text())
 		}
 	})
@@ -184,7 +153,7 @@ func TestStatusNamesANodeOnASlowNetwork(t *testing.T) {
 func TestRestartedNodeIsNotReadyWhileBehind(t *testing.T) {
 	testenv.SkipIfShort(t)
 	Simulate(t, func(t *testing.T) {
-		nodes := StartCluster(t, 3, onOwnHost(t, 1))
+		nodes := StartCluster(t, 3, OnOwnHost(t, 1))
 		Settle(t, nodes[0])
 		CloseNode(t, nodes[2])
 		for i := range 80 {
@@ -195,35 +164,35 @@ func TestRestartedNodeIsNotReadyWhileBehind(t *testing.T) {
 			})
 		}
 		narrow := simnet.Conditions{BytesPerSecond: 40_000}
-		restores := []func(){degrade(t, nodes[0], nodes[2], narrow), degrade(t, nodes[1], nodes[2], narrow)}
+		restores := []func(){Degrade(t, nodes[0], nodes[2], narrow), Degrade(t, nodes[1], nodes[2], narrow)}
 		n3 := restartOnHost(t, nodes[2], nodes[0])
 		starting, cancel := context.WithTimeout(t.Context(), 15*time.Second)
 		defer cancel()
 		if err := n3.AwaitServing(starting); !errors.Is(err, base.ErrCatchingUp) {
-			t.Fatalf("the start ends with %v\n%s", err, currentStatus(t, n3).Text())
+			t.Fatalf("the start ends with %v\n%s", err, CurrentStatus(t, n3).Text())
 		}
 		Pause(t, 30*time.Second)
-		if s := currentStatus(t, nodes[0]); n3.Control().Monitor.CheckReady() == nil || s.Healthy || s.CanStop("n2").CanStop {
+		if s := CurrentStatus(t, nodes[0]); n3.Control().Monitor.CheckReady() == nil || s.Healthy || s.CanStop("n2").CanStop {
 			t.Fatalf("ready: %v\n%s", n3.Control().Monitor.CheckReady(), s.Text())
 		}
 		for _, restore := range restores {
 			restore()
 		}
 		Until(t, "n3 is ready", func() bool { return n3.Control().Monitor.CheckReady() == nil })
-		Until(t, "n2 can be stopped", func() bool { return currentStatus(t, nodes[0]).CanStop("n2").CanStop })
+		Until(t, "n2 can be stopped", func() bool { return CurrentStatus(t, nodes[0]).CanStop("n2").CanStop })
 	})
 }
 
 func TestStalledVoterIsARisk(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
-		nodes := StartCluster(t, 3, onOwnHost(t, 1))
+		nodes := StartCluster(t, 3, OnOwnHost(t, 1))
 		Settle(t, nodes[0])
-		leader, subject := leading(t, nodes)
+		leader, subject := Leading(t, nodes)
 		stalled := nodes[(slices.Index(nodes, leader)+1)%3]
 		resume := stalled.Table().ShardOf(subject).Local().StallApply()
 		Update(t, leader, subject, record.RequestID{}, Put(subject, "ann", "leeds"))
 		Pause(t, 30*time.Second)
-		s := currentStatus(t, leader)
+		s := CurrentStatus(t, leader)
 		resume()
 		if !mentions(s, placement.Risk, stalled.Identity().Node, "disk") || s.CanStop(leader.Identity().Node).CanStop {
 			t.Error(s.Text())
@@ -234,9 +203,9 @@ func TestStalledVoterIsARisk(t *testing.T) {
 
 func TestCrashedNodeIsNotLostAtANewAddress(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
-		nodes := StartCluster(t, 3, onOwnHost(t, 1))
+		nodes := StartCluster(t, 3, OnOwnHost(t, 1))
 		Settle(t, nodes[0])
-		host := hostOf(t, "n3")
+		host := HostOf(t, "n3")
 		host.Reset()
 		host.SetOff(true) // so that the node announces nothing
 		_ = nodes[2].Close()
@@ -247,7 +216,7 @@ func TestCrashedNodeIsNotLostAtANewAddress(t *testing.T) {
 		for range 90 {
 			Pause(t, time.Second)
 			for _, n := range nodes[:2] {
-				if s := currentStatus(t, n); !s.Nodes[2].Up || s.Nodes[2].State != placement.Active {
+				if s := CurrentStatus(t, n); !s.Nodes[2].Up || s.Nodes[2].State != placement.Active {
 					t.Fatal(s.Text())
 				}
 			}
@@ -258,10 +227,10 @@ func TestCrashedNodeIsNotLostAtANewAddress(t *testing.T) {
 func TestStatusNamesTheNodeThatHoldsAnUpgradeBack(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		older := func(c *cluster.Config) { c.MaxVersion = versions.Oldest }
-		nodes := StartCluster(t, 3, onOwnHost(t, 1), older)
+		nodes := StartCluster(t, 3, OnOwnHost(t, 1), older)
 		Settle(t, nodes[0])
-		CloseNode(t, StartJoining(t, nodes[0], NetworkConfig(t, t.TempDir(), "n4", onOwnHost(t, 1), older)))
-		if s := currentStatus(t, nodes[0]); mentions(s, placement.Note, "upgrade") {
+		CloseNode(t, StartJoining(t, nodes[0], NetworkConfig(t, t.TempDir(), "n4", OnOwnHost(t, 1), older)))
+		if s := CurrentStatus(t, nodes[0]); mentions(s, placement.Note, "upgrade") {
 			t.Errorf("before the upgrade:\n%s", s.Text())
 		}
 		for i := range nodes {
@@ -270,7 +239,7 @@ func TestStatusNamesTheNodeThatHoldsAnUpgradeBack(t *testing.T) {
 			AwaitReady(t, nodes[i])
 		}
 		Until(t, "the status names only n4", func() bool {
-			return mentions(currentStatus(t, nodes[0]), placement.Note, "upgrade or remove n4 (unreachable)")
+			return mentions(CurrentStatus(t, nodes[0]), placement.Note, "upgrade or remove n4 (unreachable)")
 		})
 	})
 }

@@ -1,4 +1,4 @@
-package cluster_test
+package e2e
 
 import (
 	"context"
@@ -63,7 +63,7 @@ func TestTheNoteOnAGivenUpLogEndsWithTheAbsence(t *testing.T) {
 func TestTheLogIsKeptForAMemberWithAFullDisk(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		a := startAbsence(t)
-		pinLeader(t, a.nodes, 1, "n1")
+		PinLeader(t, a.nodes, 1, "n1")
 		NoError(t, a.disks[2].Set(diskfault.Faults{AvailableBytes: new(uint64(0))}))
 		Until(t, "n3 is full", a.nodes[2].Host().Disk.IsReadOnly)
 		a.write(70)
@@ -101,7 +101,7 @@ func TestCollectionWaitsOnlyWhileTheLogReachesAMember(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		a := startAbsence(t)
 		NoError(t, a.nodes[0].Control().Centres.ChangeCentres(t.Context(), placement.Intent{Verb: "maintenance", Window: time.Hour}))
-		pinLeader(t, a.nodes, 1, "n1")
+		PinLeader(t, a.nodes, 1, "n1")
 		CloseNode(t, a.nodes[2])
 		left := a.replica(0).Visible.Load()
 		expectNote := func(want bool) {
@@ -134,7 +134,7 @@ func TestCollectionWaitsOnlyWhileTheLogReachesAMember(t *testing.T) {
 			expectNote(false)
 			CloseNode(t, a.nodes[1])
 			a.resume(1)
-			pinLeader(t, a.nodes, 1, "n2")
+			PinLeader(t, a.nodes, 1, "n2")
 			a.write(3)
 		}
 

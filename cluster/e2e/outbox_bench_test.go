@@ -84,7 +84,7 @@ func (a *areas) deliver(v record.Reader, to record.Subject, deliveries []jobapi.
 
 // BenchmarkOutbox measures the latency from an update to its mailbox deliveries, on three nodes.
 //
-//	go test ./cluster/jobs/e2e -run '^$' -bench BenchmarkOutbox -benchtime 1x -outbox-people 1000000 -outbox-organisations 28000 -outbox-time 20s
+//	go test ./cluster/e2e -run '^$' -bench BenchmarkOutbox -benchtime 1x -outbox-people 1000000 -outbox-organisations 28000 -outbox-time 20s
 func BenchmarkOutbox(b *testing.B) {
 	var known []*areas // one for each node
 	nodes := StartCluster(b, 3, func(c *cluster.Config) {

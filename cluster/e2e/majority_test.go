@@ -1,4 +1,4 @@
-package cluster_test
+package e2e
 
 import (
 	"errors"
@@ -33,7 +33,7 @@ func TestOnlyNodesThatAreCutOffFailTheMajorityCheck(t *testing.T) {
 			if c.nodes > 3 {
 				testenv.RequireLong(t)
 			}
-			nodes := StartCluster(t, c.nodes, onOwnHost(t, 2), func(c *cluster.Config) {
+			nodes := StartCluster(t, c.nodes, OnOwnHost(t, 2), func(c *cluster.Config) {
 				c.DataCentre = fmt.Sprint("dc", c.NodeID[1]%3)
 			})
 			Settle(t, nodes[0])
@@ -43,7 +43,7 @@ func TestOnlyNodesThatAreCutOffFailTheMajorityCheck(t *testing.T) {
 			for i, from := range nodes {
 				for j, to := range nodes {
 					if slices.Contains(c.cuts, fmt.Sprintf("%d%d", min(i%3, j%3), max(i%3, j%3))) {
-						restores = append(restores, degrade(t, from, to, simnet.Conditions{Cut: true}))
+						restores = append(restores, Degrade(t, from, to, simnet.Conditions{Cut: true}))
 					}
 				}
 			}

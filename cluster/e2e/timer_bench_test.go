@@ -116,7 +116,7 @@ func cpuTime() time.Duration {
 // BenchmarkTimers measures the cost of holding many idle timers, the delay when 1,000 come due per second, and the
 // throughput when 100,000 come due at once.
 //
-//	go test ./cluster/jobs/e2e -run '^$' -bench BenchmarkTimers -benchtime 1x -timers 10000000 -timeout 30m
+//	go test ./cluster/e2e -run '^$' -bench BenchmarkTimers -benchtime 1x -timers 10000000 -timeout 30m
 func BenchmarkTimers(b *testing.B) {
 	dir := *timersDir
 	if dir == "" {
@@ -148,7 +148,7 @@ func BenchmarkTimers(b *testing.B) {
 // BenchmarkMidnight makes many timers due at one instant. It reports the process's CPU time for each, and the latency of
 // the writes and of another table's timers that arrive meanwhile.
 //
-//	go test ./cluster/jobs/e2e -run '^$' -bench BenchmarkMidnight -benchtime 1x -timers 1000000 -timeout 30m
+//	go test ./cluster/e2e -run '^$' -bench BenchmarkMidnight -benchtime 1x -timers 1000000 -timeout 30m
 func BenchmarkMidnight(b *testing.B) {
 	var fired atomic.Int64
 	otherFired := make(chan struct{}, 1)

@@ -41,7 +41,7 @@ func selective(v record.Reader, e jobapi.Event) (out []jobapi.Delivery, err erro
 // BenchmarkOutboxUnderKills updates patients while the nodes are killed and restarted in turn, and then checks every
 // mailbox.
 //
-//	go test ./cluster/jobs/e2e -run '^$' -bench BenchmarkOutboxUnderKills -benchtime 1x -changes 100000
+//	go test ./cluster/e2e -run '^$' -bench BenchmarkOutboxUnderKills -benchtime 1x -changes 100000
 func BenchmarkOutboxUnderKills(b *testing.B) {
 	dir := b.TempDir()
 	var configs []cluster.Config

@@ -1,4 +1,4 @@
-package cluster_test
+package e2e
 
 import (
 	"crypto/rand"
@@ -25,14 +25,14 @@ func termsOf(n *cluster.Node) (sum uint64) {
 func TestStatusFindsAnUnusedNarrowLink(t *testing.T) {
 	testenv.SkipIfShort(t)
 	Simulate(t, func(t *testing.T) {
-		nodes := StartCluster(t, 3, onOwnHost(t, 1))
+		nodes := StartCluster(t, 3, OnOwnHost(t, 1))
 		Settle(t, nodes[0])
-		restore := degrade(t, nodes[1], nodes[2], simnet.Conditions{BytesPerSecond: 3_000})
+		restore := Degrade(t, nodes[1], nodes[2], simnet.Conditions{BytesPerSecond: 3_000})
 		Pause(t, 15*time.Second)
 		terms := termsOf(nodes[2])
 		for range 10 {
 			for _, n := range nodes {
-				s := currentStatus(t, n)
+				s := CurrentStatus(t, n)
 				if s.Healthy || !mentions(s, placement.Risk, "n2", "narrow link to n3", "which carries 2.") ||
 					s.CanStop("n1").CanStop || !s.CanStop("n3").CanStop || !s.Losses("n1")[0].Stops {
 					t.Fatal(s.Text())
@@ -44,23 +44,23 @@ func TestStatusFindsAnUnusedNarrowLink(t *testing.T) {
 			t.Error("the probes caused an election")
 		}
 		restore()
-		Until(t, "n1 can be stopped", func() bool { return currentStatus(t, nodes[0]).CanStop("n1").CanStop })
+		Until(t, "n1 can be stopped", func() bool { return CurrentStatus(t, nodes[0]).CanStop("n1").CanStop })
 	})
 }
 
 func TestLinkMustHaveRoomForTwiceTheTraffic(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
-		nodes := StartCluster(t, 3, onOwnHost(t, 1))
+		nodes := StartCluster(t, 3, OnOwnHost(t, 1))
 		Settle(t, nodes[0])
 		for _, other := range nodes[:2] {
-			degrade(t, other, nodes[2], simnet.Conditions{BytesPerSecond: 200_000})
-			degrade(t, nodes[2], other, simnet.Conditions{BytesPerSecond: 200_000})
+			Degrade(t, other, nodes[2], simnet.Conditions{BytesPerSecond: 200_000})
+			Degrade(t, nodes[2], other, simnet.Conditions{BytesPerSecond: 200_000})
 		}
 		Pause(t, 15*time.Second)
-		if s := currentStatus(t, nodes[0]); !s.Healthy || !s.CanStop("n1").CanStop {
+		if s := CurrentStatus(t, nodes[0]); !s.Healthy || !s.CanStop("n1").CanStop {
 			t.Fatalf("without traffic:\n%s", s.Text())
 		}
-		leader, subject := leading(t, nodes)
+		leader, subject := Leading(t, nodes)
 		for version := range uint64(100) {
 			next, body := time.Now().Add(200*time.Millisecond), make([]byte, 30_000)
 			_, _ = rand.Read(body) // incompressible
@@ -69,7 +69,7 @@ func TestLinkMustHaveRoomForTwiceTheTraffic(t *testing.T) {
 			})
 			Pause(t, time.Until(next))
 		}
-		s := currentStatus(t, nodes[0])
+		s := CurrentStatus(t, nodes[0])
 		if !mentions(s, placement.Risk, "n3", "narrow link") || mentions(s, placement.Risk, "behind") || s.CanStop("n1").CanStop {
 			t.Errorf("at three quarters of the bandwidth:\n%s", s.Text())
 		}
@@ -78,16 +78,16 @@ func TestLinkMustHaveRoomForTwiceTheTraffic(t *testing.T) {
 
 func TestDistantLinksAreNotNarrow(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
-		nodes := StartCluster(t, 3, onOwnHost(t, 1))
+		nodes := StartCluster(t, 3, OnOwnHost(t, 1))
 		Settle(t, nodes[0])
 		distant := simnet.Conditions{Delay: 100 * time.Millisecond, Jitter: 30 * time.Millisecond}
 		for _, other := range nodes[:2] {
-			degrade(t, other, nodes[2], distant)
-			degrade(t, nodes[2], other, distant)
+			Degrade(t, other, nodes[2], distant)
+			Degrade(t, nodes[2], other, distant)
 		}
 		for range 3 {
 			Pause(t, 15*time.Second)
-			if s := currentStatus(t, nodes[2]); !s.Healthy || !s.CanStop("n1").CanStop {
+			if s := CurrentStatus(t, nodes[2]); !s.Healthy || !s.CanStop("n1").CanStop {
 				t.Fatal(s.Text())
 			}
 		}

@@ -17,7 +17,7 @@ import (
 // BenchmarkTimersUnderKills fires timers while three nodes are killed and restarted in turn, and checks that each fires
 // exactly once.
 //
-//	go test ./cluster/jobs/e2e -run '^$' -bench BenchmarkTimersUnderKills -benchtime 1x -timers 20000
+//	go test ./cluster/e2e -run '^$' -bench BenchmarkTimersUnderKills -benchtime 1x -timers 20000
 func BenchmarkTimersUnderKills(b *testing.B) {
 	dir := b.TempDir()
 	var configs []cluster.Config

@@ -1,4 +1,4 @@
-package cluster_test
+package e2e
 
 import (
 	"fmt"
@@ -8,22 +8,18 @@ import (
 	"time"
 
 	"vertebra/cluster"
-	"vertebra/cluster/base"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/placement"
 	"vertebra/lab/testenv"
 	"vertebra/storage/record"
 )
 
-// measuredAfter is long enough for the nodes to measure their links, and for the planner to act on the result.
-const measuredAfter = 45 * time.Second
-
 // startDistant starts a cluster with three data shards in three data centres, and lets it place its leaders.
 func startDistant(t *testing.T, count int) (*Centres, []*cluster.Node) {
 	centres := NewCentres(t, count)
 	nodes := StartCluster(t, count, centres.Configure, func(c *cluster.Config) { c.Shards = 3 })
 	Settle(t, nodes[0])
-	writeEverywhere(t, nodes, measuredAfter)
+	writeEverywhere(t, nodes, MeasuredAfter)
 	awaitPreferred(t, nodes[0])
 	return centres, nodes
 }
@@ -45,37 +41,11 @@ func writeEverywhere(t *testing.T, nodes []*cluster.Node, d time.Duration) {
 	}
 }
 
-// tenure identifies a shard's leader and its term.
-type tenure struct {
-	node string
-	term uint64
-}
-
-// tenures returns the tenure of each shard that has a leader.
-func tenures(nodes []*cluster.Node) map[base.ShardID]tenure {
-	found := map[base.ShardID]tenure{}
-	for _, n := range nodes {
-		for _, s := range n.Table().Shards() {
-			if r := s.LocalLeader(); r != nil {
-				found[s.ID] = tenure{n.Config().NodeID, r.Group().Term()}
-			}
-		}
-	}
-	return found
-}
-
-// pinLeader makes a node the leader of a shard, and lets the followers compare their logs with it.
-func pinLeader(t *testing.T, nodes []*cluster.Node, id base.ShardID, node string) {
-	t.Helper()
-	NoError(t, nodes[0].TransferLeader(t.Context(), placement.ShardID(id), node))
-	Pause(t, time.Second)
-}
-
 // The planner's request for a hand-over may be on its way, or being carried out, when an operator pins the leader.
 func TestATransferCancelsAPlannedHandOver(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		nodes := StartCluster(t, 3, OneShard, NewCentres(t, 3).Configure)
-		pinLeader(t, nodes, 1, "n1")
+		PinLeader(t, nodes, 1, "n1")
 		leader, target := nodes[0].Table().ShardByID(1).LocalLeader(), nodes[2].Host().Server
 		for _, late := range []bool{true, false} {
 			planned := nodes[0].Control().Directory.Load().Placement.Version
@@ -127,9 +97,9 @@ func TestLeadersGatherInTheCheapestDataCentre(t *testing.T) {
 			}
 			_, nodes := startDistant(t, count)
 			expectLeads(t, nodes[1], want)
-			before := tenures(nodes)
+			before := Tenures(nodes)
 			writeEverywhere(t, nodes, 30*time.Second)
-			if after := tenures(nodes); !maps.Equal(before, after) {
+			if after := Tenures(nodes); !maps.Equal(before, after) {
 				t.Errorf("the leaders %v became %v", before, after)
 			}
 		})
@@ -140,27 +110,27 @@ func TestGatheredLeadersFollowOutagesAndOperators(t *testing.T) {
 	testenv.SkipIfShort(t)
 	Simulate(t, func(t *testing.T) {
 		centres, nodes := startDistant(t, 3)
-		before := tenures(nodes)
+		before := Tenures(nodes)
 		restore := centres.Isolate(1)
 		Pause(t, 10*time.Second)
 		restore()
-		Pause(t, measuredAfter)
-		after := tenures(nodes)
-		if before[0].node == "n2" { // dc2 may lead the control group
+		Pause(t, MeasuredAfter)
+		after := Tenures(nodes)
+		if before[0].Node == "n2" { // dc2 may lead the control group
 			after[0] = before[0]
 		}
 		if !maps.Equal(before, after) {
 			t.Errorf("after an outage of dc2, the leaders %v became %v", before, after)
 		}
 
-		pinLeader(t, nodes, 1, "n3")
+		PinLeader(t, nodes, 1, "n3")
 		restore = centres.Isolate(0)
 		Until(t, "dc1 is lost", func() bool {
 			n, _ := nodes[1].Control().Directory.Load().Node("n1")
 			return n.State == placement.Lost
 		})
 		restore()
-		Pause(t, 15*time.Second+measuredAfter) // the nodes reconnect first
+		Pause(t, 15*time.Second+MeasuredAfter) // the nodes reconnect first
 		awaitPreferred(t, nodes[0])
 		expectLeads(t, nodes[1], map[string]int{"n1": 2, "n3": 1})
 	})
@@ -181,7 +151,7 @@ func TestLeadersStaySpread(t *testing.T) {
 					change(c)
 				}
 			})
-			Pause(t, measuredAfter)
+			Pause(t, MeasuredAfter)
 			s, err := nodes[0].Status(t.Context())
 			NoError(t, err)
 			if n, _ := s.Node("n3"); n.Leads == 0 {

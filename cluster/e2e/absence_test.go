@@ -1,4 +1,4 @@
-package cluster_test
+package e2e
 
 import (
 	"fmt"
@@ -25,7 +25,7 @@ type absence struct {
 	t         *testing.T
 	nodes     []*cluster.Node
 	disks     [4]*labdisk.Disk
-	snapshots restores
+	snapshots SnapshotLog
 	written   int
 }
 
@@ -91,16 +91,14 @@ func TestAnAbsentMemberReturnsWithoutACopy(t *testing.T) {
 				RetryUntilLeader(t, func() error { return a.nodes[0].AdvanceClock(t.Context(), 35*time.Hour) })
 				CloseNode(t, a.nodes[restarted])
 				a.resume(restarted)
-				pinLeader(t, a.nodes, 1, a.nodes[restarted].Config().NodeID)
+				PinLeader(t, a.nodes, 1, a.nodes[restarted].Config().NodeID)
 			}
 			a.write(25)
 			a.resume(away)
 			Until(t, "the member has caught up", func() bool { return a.replica(away).Visible.Load() >= a.replica(0).Visible.Load() })
-			a.snapshots.mu.Lock()
-			if a.snapshots.count > 0 {
+			if a.snapshots.Count() > 0 {
 				t.Error("a replica has received a copy")
 			}
-			a.snapshots.mu.Unlock()
 			// No further write is needed for the space to return.
 			Until(t, "the log is released", func() bool { return a.logEntries(0) < 40 && a.logEntries(1) < 40 })
 		})
