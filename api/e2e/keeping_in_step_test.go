@@ -20,6 +20,7 @@ import (
 	"vertebra/cluster/clustertest"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/versions"
+	"vertebra/lab/testenv"
 	"vertebra/storage/record"
 )
 
@@ -347,7 +348,7 @@ func (s *spine) readCopy(number string) localCopy {
 }
 
 func TestASubscriberThatRereadsWhenSignalledStaysInStep(t *testing.T) {
-	for seed := range uint64(4) {
+	for seed := range uint64(testenv.Size(2, 8)) {
 		clustertest.RunSimulated(t, fmt.Sprint(seed), func(t *testing.T) { followPatients(t, rand.New(rand.NewPCG(seed, 151))) })
 	}
 }
