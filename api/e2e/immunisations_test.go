@@ -15,7 +15,9 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/tidwall/gjson"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
 
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/fact"
@@ -387,6 +389,40 @@ func TestPublishedVaccinationsAreKept(t *testing.T) {
 	publish("update", "09", theirs...).is(200, "total", "1", lot, "")
 	publish("update", "09", append(theirs, given+"notGiven", "true")...).is(200, "total", "1")
 	publish("delete", "09", theirs...).is(200, "total", "1")
+}
+
+// A load follows its own lines, but undoes neither a client's correction nor a deletion.
+func TestALoadKeepsChangedVaccinations(t *testing.T) {
+	t.Parallel()
+	r := newImmsRig(t)
+	client := vertebrav1.NewLocatorClient(r.dial(t))
+	ctx := metadata.AppendToOutgoingContext(t.Context(), "authorization", "Bearer user:clinician")
+	withLot := func(value, lot string) string { return dose(t, self, value, "lotNumber", strconv.Quote(lot)) }
+	load := func(value, lot string, want codes.Code) {
+		t.Helper()
+		put := &vertebrav1.WriteRequest_PutPerson{PutPerson: &vertebrav1.PutPerson{Json: []byte(withLot(value, lot))}}
+		if _, err := client.Write(ctx, &vertebrav1.WriteRequest{Write: put}); status.Code(err) != want {
+			t.Errorf("dose %s with lot %s: %v, want %v", value, lot, err, want)
+		}
+	}
+	find := func(value string) personaResponse { return r.call("app:imms", "GET", bySupplier+value, "") }
+	const lot, id = "entry.0.resource.lotNumber", "entry.0.resource.id"
+
+	for _, next := range []string{"L1", "L2", "L1"} {
+		load("a", next, codes.OK)
+		find("a").is(200, lot, next)
+	}
+	a := find("a").get(id)
+	r.call("app:imms", "PUT", imms+"/"+a, withJSON(withLot("a", "L3"), "id", strconv.Quote(a)), "E-Tag", "3").is(200)
+	load("a", "L1", codes.InvalidArgument)
+	load("a", "L3", codes.OK)
+	load("a", "L4", codes.InvalidArgument)
+	find("a").is(200, lot, "L3")
+
+	load("b", "L1", codes.OK)
+	r.call("app:imms", "DELETE", imms+"/"+find("b").get(id), "").is(204)
+	load("b", "L1", codes.InvalidArgument)
+	find("b").is(200, "total", "0")
 }
 
 func TestImmunisationsInTheLocator(t *testing.T) {

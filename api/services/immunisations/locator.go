@@ -46,7 +46,7 @@ func (s *server) recordKind() service.RecordKind {
 			if _, err := s.checkOwner(ctx, d); err != nil {
 				return fhir.Response{}, err
 			}
-			ch := &change{server: s, call: c, person: record.Subject(d.subject())}
+			ch := &change{server: s, call: c, person: record.Subject(d.subject()), loads: true}
 			resp, err := ch.put(ctx, d, nil)
 			if taken := (duplicate{}); errors.As(err, &taken) && d.person != "" { // it may be under a merged number
 				if ch.numbers, err = s.env.Store.Within(0).Numbers(ctx, d.person); err == nil {

@@ -15,6 +15,13 @@ import (
 // attributesFormat is the first byte of the stored attributes.
 const attributesFormat = 1
 
+// The second byte of the stored attributes is one of these, or 0. Release 0.10 knows only stateDeleted, and replaces
+// stateLoaded with 0 when it writes a record.
+const (
+	stateDeleted = 1
+	stateLoaded  = 2
+)
+
 // vaccination is a stored vaccination. Its fields come from the record's attributes, so that a search parses only the bodies
 // that it returns.
 type vaccination struct {
@@ -23,6 +30,8 @@ type vaccination struct {
 	// version is meta.versionId. Unlike the record's version, it does not change on deletion.
 	version uint64
 	deleted bool
+	// loaded means that a load wrote the newest version.
+	loaded bool
 	// attempt matches the identifier's alias while the record is current.
 	attempt alias.Attempt
 	// identifier is the ID of that alias.
@@ -48,6 +57,12 @@ func (s vaccination) id() string { return s.record.Key.Rest }
 
 func (s vaccination) current() bool { return s.record.Version != 0 && !s.deleted }
 
+// changedByClient reports whether anything but a load has corrected or deleted the record since it was created.
+func (s vaccination) changedByClient() bool {
+	corrected := s.version > 1 && !s.loaded
+	return corrected || s.deleted
+}
+
 // occurred returns the time of the vaccination. A date without a time means midnight UTC.
 func (s vaccination) occurred() time.Time {
 	d, _ := fhir.ParseDateTime(s.occurrence) // validated by decode
@@ -71,8 +86,11 @@ func (s vaccination) resource() (*fhir.Value, error) {
 
 func (s vaccination) attributes() []byte {
 	b := []byte{attributesFormat, 0}
-	if s.deleted {
-		b[1] = 1
+	switch {
+	case s.deleted:
+		b[1] = stateDeleted
+	case s.loaded:
+		b[1] = stateLoaded
 	}
 	b = binary.AppendUvarint(append(b, s.attempt[:]...), s.version)
 	for _, text := range [...]string{s.identifier, s.vaccine, s.occurrence, s.supplier} {
@@ -95,7 +113,8 @@ var vaccinations = txn.Table[vaccination]{
 func decode(rec record.Record) (vaccination, error) {
 	c := record.Decoder{Rest: rec.Attributes}
 	format := c.Byte()
-	s := vaccination{record: rec, deleted: c.Byte() == 1}
+	state := c.Byte()
+	s := vaccination{record: rec, deleted: state == stateDeleted, loaded: state == stateLoaded}
 	copy(s.attempt[:], c.Take(len(s.attempt)))
 	s.version = c.Uvarint()
 	s.identifier, s.vaccine, s.occurrence, s.supplier = string(c.Bytes()), string(c.Bytes()), string(c.Bytes()), string(c.Bytes())

@@ -45,6 +45,8 @@ type change struct {
 	move move
 	// restores is set for a PUT, whose body may come from a redacted read.
 	restores bool
+	// loads is set for a line of a load, which may be older than a client's change.
+	loads bool
 	// If set, published is the meta.lastUpdated of the message that the change stores, and withdrawers lists the
 	// suppliers that may have withdrawn its dose.
 	published   time.Time
@@ -108,7 +110,12 @@ func (ch *change) renumbered(d draft) draft {
 
 // write stores the version that follows old. If d is nil, it marks the record as deleted.
 func (ch *change) write(tx *txn.Tx, old vaccination, d *draft, status int) error {
+	if ch.loads && old.changedByClient() {
+		// The loader prints a text of this form in full.
+		return newIssue(422, "business-rule", "Invalid value - the line would undo a change by a clinical system")
+	}
 	next, action := old, "DELETE"
+	next.loaded = ch.loads
 	next.deleted, next.supplier, next.move = d == nil, ch.call.Caller().Application, ch.move
 	if d != nil {
 		if err := ch.rejectWithdrawn(tx, ch.person, *d); err != nil {
