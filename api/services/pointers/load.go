@@ -22,13 +22,15 @@ func ParseLoad(body []byte) (Draft, Requester, error) {
 		return Draft{}, Requester{}, err
 	}
 	d.relations, d.isLoaded = nil, true
+	d.yields = document.Get("status").Str() == "current"
 	ods, extension, _ := strings.Cut(d.ID.Producer(), ".")
 	q := Requester{Application: "load", ODS: ods, Extension: extension, Types: KnownTypes(), KeepDates: true}
 	return d, q, d.authorise(q)
 }
 
 // Load is the Procedure that creates or replaces a pointer in a bulk load. An unchanged pointer is not rewritten, so a
-// load can be repeated. An ID that belongs to another patient's pointer is rejected.
+// load can be repeated. A line is rejected if its ID belongs to another patient's pointer, or if it would undo a
+// producer's change.
 type Load struct {
 	procedureResult
 	draft     Draft
@@ -76,9 +78,13 @@ func (l *Load) replace(tx *txn.Tx) (err error) {
 	if fhir.Equal(same, stored) {
 		return nil
 	}
+	if old.changedByProducer(tx) {
+		return changedSinceLoad()
+	}
 	a := old.attributes
 	a.category, a.kind = l.draft.category, l.draft.kind
-	tx.Put(a.write(record.Write{Key: old.record.Key, Body: next.JSON()}))
+	version := tx.Put(a.write(record.Write{Key: old.record.Key, Body: next.JSON()}))
+	l.draft.putReceipt(tx, version)
 	return nil
 }
 

@@ -156,8 +156,13 @@ func (p *Placement) discard(tx *txn.Tx) error {
 // place writes the pointer. The alias.Placement adds the precondition that it is new.
 //
 // Guard: a successor deletes the pointer with this ID, so a view that lacks the successor finds the ID in use.
-func (p *Placement) place(tx *txn.Tx, n alias.Name, attempt alias.Attempt) error {
-	if err := p.draft.rejectOutdated(tx.Untracked()); err != nil {
+func (p *Placement) place(tx *txn.Tx, n alias.Name, attempt alias.Attempt) (err error) {
+	if p.draft.isLoaded {
+		err = p.draft.rejectRemoved(tx)
+	} else {
+		err = p.draft.rejectOutdated(tx.Untracked())
+	}
+	if err != nil {
 		return err
 	}
 	if err := p.removeTargets(tx); err != nil {
@@ -173,6 +178,7 @@ func (p *Placement) place(tx *txn.Tx, n alias.Name, attempt alias.Attempt) error
 	}))
 	switch {
 	case d.isLoaded:
+		d.putReceipt(tx, attempt.Version())
 	case p.targets.any:
 		a.signal(tx, fact.PointerSupersedes, pointerKey(d.Person, id))
 	default:

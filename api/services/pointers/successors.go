@@ -50,6 +50,16 @@ func (d Draft) hasSuccessor(r record.Reader, under record.Subject) (bool, error)
 		if id.Producer() != d.ID.Producer() || !(storedPointer{record: rec}).names(d.ID, "replaces") {
 			continue
 		}
+		if d.isLoaded {
+			// Lines are loaded in any order, so one line must not keep another out.
+			_, hasReceipt, err := r.Get(receiptKey(under, id))
+			if err != nil {
+				return false, err
+			}
+			if hasReceipt {
+				continue
+			}
+		}
 		isCurrent := gjson.GetBytes(rec.Body, "status").Str == "current"
 		if isCurrent && !slices.Contains(d.relations, relation{"replaces", string(id)}) {
 			return true, nil
