@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/url"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -34,6 +35,7 @@ func TestRemovedCredentialsEndTheirTokens(t *testing.T) {
 	}
 	removeIssuer := func(name string) request { return request{"DELETE", "issuers?issuer=" + url.QueryEscape(name), nil} }
 	changeKind := request{"PATCH", "issuers", map[string]any{"issuer": provider, "provider": access.CIS2}}
+	changeAddress := request{"PATCH", "issuers", map[string]any{"issuer": provider, "keysUrl": provider + "/keys"}}
 	all, users := []string{"own", "patient", "proxy"}, []string{"patient", "proxy"}
 	for name, test := range map[string]struct {
 		change request
@@ -48,6 +50,9 @@ func TestRemovedCredentialsEndTheirTokens(t *testing.T) {
 		"the provider, for a while": {removeIssuer(provider), users, users},
 		"the provider's key":        {putIssuer(provider, jwk("application", "k1")), users, users},
 		"the provider's kind":       {changeKind, users, users},
+		"its key, for a while":      {putIssuer(provider, jwk("application", "k1")), users, users},
+		"its kind, for a while":     {changeKind, users, users},
+		"an address, for a while":   {changeAddress, users, users},
 		"a further key of its":      {putIssuer(provider, jwk(provider+" k1", "k1"), jwk("application", "k2")), nil, nil},
 		"the provider of the proxy": {removeIssuer(proxyProvider), []string{"proxy"}, []string{"proxy"}},
 	} {
@@ -81,7 +86,7 @@ func TestRemovedCredentialsEndTheirTokens(t *testing.T) {
 
 			operate(test.change)
 			r.cluster.Time = r.cluster.Time.Add(2 * time.Second)
-			if name == "the provider, for a while" {
+			if strings.HasSuffix(name, "for a while") {
 				operate(putIssuer(provider, p.set()...))
 			}
 			for holder, token := range tokens {

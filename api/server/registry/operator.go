@@ -126,6 +126,7 @@ func (r Registry) registerIssuer(ctx context.Context, change service.Registratio
 		if version == 0 {
 			stored.Provider, stored.Since = access.CIS2, now
 		}
+		before := stored.Credentials()
 		// The keys come from one source, so a new source replaces the stored one of either kind.
 		if len(change.Sent.Keys) > 0 || change.Sent.KeysURL != "" {
 			stored.Keys, stored.KeysURL = nil, ""
@@ -134,6 +135,10 @@ func (r Registry) registerIssuer(ctx context.Context, change service.Registratio
 			return err
 		}
 		issuer.Since = stored.Since
+		// A change that ends every session counts as a new registration, so that changing back revives none.
+		if !slices.ContainsFunc(issuer.Credentials(), before.Accept) {
+			issuer.Since = now
+		}
 		if err := issuer.Check(); err != nil {
 			return err
 		}
