@@ -29,6 +29,8 @@ func volatileMount(m *procfs.MountInfo, ownsContainer bool) string {
 		return "an emptyDir volume, which Kubernetes deletes with the pod"
 	case ownsContainer && m.FSType == "tmpfs" && m.Root == "/":
 		return "a tmpfs of the container, which is deleted when the node stops"
+	case ownsContainer && m.FSType == "overlay" && m.MountPoint == "/":
+		return "the container's writable layer, which is deleted with the container"
 	}
 	return ""
 }

@@ -41,6 +41,22 @@ func TestVolatileMounts(t *testing.T) {
 	}
 }
 
+func TestAContainersWritableLayerIsVolatile(t *testing.T) {
+	mounts := []*procfs.MountInfo{
+		{Root: "/", MountPoint: "/", FSType: "overlay"},
+		{Root: "/volumes/backups", MountPoint: "/backups", FSType: "ext4"},
+		{Root: "/srv/archive", MountPoint: "/archive", FSType: "overlay"}, // a directory of a host that has an overlay
+	}
+	for path, want := range map[string]bool{"/mnt/backups": true, "/backups/spine": false, "/archive": false} {
+		if got := volatileMount(mountOf(mounts, path), true); strings.Contains(got, "writable layer") != want {
+			t.Errorf("%s: got %q", path, got)
+		}
+	}
+	if got := volatileMount(mounts[0], false); got != "" {
+		t.Errorf("outside a container of its own: got %q", got)
+	}
+}
+
 func TestResolveExistingFollowsLinks(t *testing.T) {
 	target, link := resolveExisting(t.TempDir()), filepath.Join(t.TempDir(), "link")
 	if err := os.Symlink(target, link); err != nil {
