@@ -1,6 +1,7 @@
 package api
 
 import (
+	"iter"
 	"math"
 	"slices"
 	"time"
@@ -10,8 +11,10 @@ import (
 	"vertebra/api/server/delivery"
 	"vertebra/api/server/edge"
 	"vertebra/api/services/demographics"
+	"vertebra/api/services/events"
 	"vertebra/api/services/identity"
 	"vertebra/cluster/recovery"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -25,18 +28,33 @@ func RestoredKinds() service.Catalogue {
 
 // Comparisons returns the tables of RestoredKinds, in order, with their protections. The protections take effect at
 // now, and their results depend on nothing else but the records, so that every node that restores a shard gets the same.
-func Comparisons(now time.Time) (all []recovery.TableComparison) {
+// version is the cluster version of the restored data, which limits the formats that they write.
+func Comparisons(now time.Time, version int) (all []recovery.TableComparison) {
 	services := Declared()
-	followed := func(protect service.Protection) func(record.Reader, record.Record) (record.Mutation, error) {
+	followed := func(protect service.Protection) recovery.RecordRule {
 		return func(restored record.Reader, later record.Record) (record.Mutation, error) {
 			reapply := func(tx *txn.Tx) error { return protect(tx, later) }
 			return runRestored(services, restored, later.Key.Subject, now, reapply)
 		}
 	}
+	downgradeLists := func(control iter.Seq2[record.Record, error]) (recovery.RecordRule, error) {
+		rewrite, needed, err := events.DowngradeLists(control)
+		if !needed {
+			return nil, err
+		}
+		return followed(rewrite), nil
+	}
 	for _, kind := range RestoredKinds() {
 		compared := recovery.TableComparison{Table: kind.Table, Deletions: kind.ReapplyDeletions}
 		if kind.Reapply != nil {
 			compared.Reapply = followed(kind.Reapply)
+		}
+		if kind.Withdrawn != nil {
+			compared.Deletions = true
+			compared.Withdrawn = func(a recovery.Absence) (bool, error) { return kind.Withdrawn(service.Absence(a)) }
+		}
+		if kind.Table == record.PatientLists && version < versions.Release11 {
+			compared.Downgrade = downgradeLists
 		}
 		if kind.Sharing != nil {
 			compared.Share = followed(kind.Sharing.Share)

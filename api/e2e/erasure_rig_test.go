@@ -26,6 +26,8 @@ import (
 type erasureRig struct {
 	*lifeWorld
 	spines []*spine
+	// If set, startsWith changes the configuration of a node that replaces the only one.
+	startsWith func(*cluster.Config)
 }
 
 // newErasureRig starts a cluster on a fixed date. The test must run in clustertest.Simulate.
@@ -216,12 +218,17 @@ func (w *erasureRig) restoreWithoutBackup(t *testing.T, location, backupID strin
 	options := clustertest.RestoreOptionsFor(t, a, archive.Choice{Backup: backupID})
 	later, err := recovery.FindLater(t.Context(), a, options.Moment, false, nil, time.Time{})
 	clustertest.NoError(t, err)
-	later.Tables = api.Comparisons(now)
+	later.Tables = api.Comparisons(now, options.Moment.Cut.Version)
 	options.Later = later
 	options.Drop, options.Set = api.AfterRestore()
 	maps.Copy(options.Set, backup.FindErasures(t.Context(), a, options.Moment, nil).Records(options.Moment))
 	services := api.NewNode()
-	node := clustertest.RestoreStandalone(t, options, func(c *cluster.Config) { *c = services.Configure(*c) })
+	node := clustertest.RestoreStandalone(t, options, func(c *cluster.Config) {
+		*c = services.Configure(*c)
+		if w.startsWith != nil {
+			w.startsWith(c)
+		}
+	})
 	w.spine = openSpine(t, services, node)
 	w.spines, w.store = []*spine{w.spine}, w.env().Store
 	w.awaitRegister("reapplying", "")

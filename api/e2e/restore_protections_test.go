@@ -73,7 +73,8 @@ func waysBack() map[string]func(w *erasureRig, t *testing.T, location, backupID,
 			remains, err := recovery.Inspect(stale, nil)
 			clustertest.NoError(t, err, recovery.Recover(t.Context(), stale, nil, "audit"))
 			all = slices.DeleteFunc(all, func(p record.Protection) bool { return !remains.Lacks(p, nil) })
-			_, err = recovery.ApplyProtections(t.Context(), stale, nil, nil, all, api.Comparisons(w.Now()))
+			tables := api.Comparisons(w.Now(), remains.Version)
+			_, err = recovery.ApplyProtections(t.Context(), stale, nil, nil, all, tables)
 			clustertest.NoError(t, err)
 			w.startFrom(t, stale)
 		},
@@ -84,6 +85,9 @@ func waysBack() map[string]func(w *erasureRig, t *testing.T, location, backupID,
 func (w *erasureRig) startFrom(t *testing.T, dir string) {
 	services := api.NewNode()
 	config := services.Configure(clustertest.NetworkConfig(t, filepath.Dir(dir), filepath.Base(dir)))
+	if w.startsWith != nil {
+		w.startsWith(&config)
+	}
 	node := clustertest.StartNode(t, config)
 	clustertest.AwaitReady(t, node)
 	w.spine = openSpine(t, services, node)
@@ -256,7 +260,8 @@ func TestARestoredShardSharesItsProtections(t *testing.T) {
 			}
 			has := func(p record.Protection) bool { return !recovery.ShardLacks(m.Cut, shard, p) }
 			lacking := slices.DeleteFunc(slices.Clone(all), has)
-			_, err := recovery.ApplyProtections(t.Context(), dir, nil, only, lacking, api.Comparisons(w.Now()))
+			tables := api.Comparisons(w.Now(), m.Cut.Version)
+			_, err := recovery.ApplyProtections(t.Context(), dir, nil, only, lacking, tables)
 			clustertest.NoError(t, err)
 		}
 		w.restart(t, host)

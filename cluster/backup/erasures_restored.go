@@ -3,6 +3,7 @@ package backup
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -20,6 +21,8 @@ type RestoredErasures struct {
 	Erasures []record.Erasure
 	// Unchecked gives the reasons why there may be others.
 	Unchecked []string
+	// If set, Unreachable is one of those reasons that may pass, unlike a corrupt record.
+	Unreachable error
 	// NeverRecorded reports that the archive was written only by releases that record no erasures.
 	NeverRecorded bool
 }
@@ -36,6 +39,9 @@ func FindErasures(ctx context.Context, a *archive.Archive, m archive.Moment, suc
 		if err != nil {
 			first, _, _ := strings.Cut(err.Error(), "\n")
 			r.Unchecked = append(r.Unchecked, first)
+		}
+		if errors.Is(err, archive.ErrUnreachable) {
+			r.Unreachable = err
 		}
 		for _, e := range found {
 			if !seen[e.ID] {

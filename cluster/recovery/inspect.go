@@ -29,6 +29,8 @@ type SurvivingState struct {
 	Removed []string
 	// Cluster is the cluster's id in archives, or empty if it has none yet.
 	Cluster string
+	// Version is the cluster version that the directory knows, or 0 if it lacks the control group.
+	Version int `json:"-"`
 	// Archives are the locations of the schedule and of the last backup.
 	Archives []string
 	// ErasureArchives lists all archives in which the cluster records its erasures.
@@ -131,6 +133,7 @@ func inspectStore(store *storage.Store) (r SurvivingState, err error) {
 		return r, err
 	}
 	known, err := controlIn(log, states[0])
+	r.Version = known.Version
 	for _, of := range known.Nodes {
 		if of.State == placement.Removed {
 			r.Removed = append(r.Removed, of.ID)

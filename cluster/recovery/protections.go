@@ -221,7 +221,10 @@ func ApplyProtections(
 			return count, fmt.Errorf("shard %d: %w", id, err)
 		}
 	}
-	return count, nil
+	if len(only) > 0 { // the other shards have kept running, at the version of the protections
+		return count, nil
+	}
+	return count, downgradeRecovered(ctx, store, surviving.Identity, tables)
 }
 
 // commitProtections applies protections to those of their subjects that belong to a shard.

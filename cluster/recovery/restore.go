@@ -69,7 +69,8 @@ type RestoreOptions struct {
 	// If set, OnPlanned is called once a restore with Nodes knows its share.
 	OnPlanned func(Share)
 
-	amender amender
+	amender  amender
+	rewrites []tableRewrite
 }
 
 // Restore restores a point in time from an archive. It checks the listings for missing objects before it writes
@@ -105,10 +106,13 @@ func Restore(ctx context.Context, r RestoreOptions) (err error) {
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
 	faultpoint.Reach(ctx, faultpoint.RestoreBegun)
-	switch {
-	case goal.Loaded:
+	if goal.Loaded {
 		return nil
-	case len(r.Nodes) > 0:
+	}
+	if r.rewrites, err = r.planDowngrade(ctx, chains[0]); err != nil {
+		return fmt.Errorf("the control group: %w", err)
+	}
+	if len(r.Nodes) > 0 {
 		return r.restoreShare(ctx, store, chains, goal)
 	}
 	return r.restoreAll(ctx, store, chains, goal)

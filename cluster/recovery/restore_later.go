@@ -50,10 +50,22 @@ type TableComparison struct {
 	Reapply func(restored record.Reader, later record.Record) (record.Mutation, error)
 	// Deletions makes a restore look for deleted records in every shard, and not only in the control group.
 	Deletions bool
+	// If set, Withdrawn reports whether an absent record counts as deleted. By default all do.
+	Withdrawn func(Absence) (bool, error)
 	// If set, Share is like Reapply for a shared protection. The key of later has the subject that receives it.
 	Share func(restored record.Reader, later record.Record) (record.Mutation, error)
+	// If set, Downgrade rewrites the reapplied records whose format the restored cluster version does not permit.
+	Downgrade Downgrade
 	// Changed and Reapplied are set by Restore.
 	Changed, Reapplied int
+}
+
+// Absence is a record that a restored shard has and a later one lacks.
+type Absence struct {
+	Record          record.Record
+	Restored, Later record.Reader
+	// InSuccessor is set if Later belongs to a successor, which may never have had the record.
+	InSuccessor bool
 }
 
 // maxLeaderSkew is a generous bound on the clock skew between leaders.
@@ -89,7 +101,7 @@ func (r RestoreOptions) compareLater(ctx context.Context, states []*storage.Shar
 			return err
 		}
 	}
-	return nil
+	return r.downgrade(ctx, states)
 }
 
 // overlaps reports whether a later shard shares slots with one of the states.
@@ -149,7 +161,7 @@ func (r RestoreOptions) compareSlots(
 		err = datadir.WithScratch(r.FS, r.Dir, r.Keys, func(scratch *storage.Store) error {
 			return readShard(ctx, scratch, chains[0], s, func(later *storage.View) error {
 				for i := range r.Later.Tables {
-					if err := r.compare(ctx, &r.Later.Tables[i], later, slots, source.Since, states); err != nil {
+					if err := r.compare(ctx, &r.Later.Tables[i], later, slots, source, states); err != nil {
 						return err
 					}
 				}
@@ -165,14 +177,15 @@ func (r RestoreOptions) compareSlots(
 
 // compare compares one table of a later shard with the restored shards, whose boundaries may differ.
 func (r RestoreOptions) compare(
-	ctx context.Context, c *TableComparison, later *storage.View, slots archive.ShardCut, since time.Time, states []*storage.Shard,
+	ctx context.Context, c *TableComparison, later *storage.View, slots archive.ShardCut, source LaterSource,
+	states []*storage.Shard,
 ) error {
-	old := since.UnixMicro()
+	old, inSuccessor := source.Since.UnixMicro(), source.Moment.Backup.Cluster != r.Moment.Backup.Cluster
 	records := []iter.Seq2[record.Record, error]{later.Records(c.Table, slots.Low, slots.High)}
 	if slots.Shard == 0 || c.Deletions {
 		for _, state := range states {
 			if state != nil {
-				records = append(records, deleted(c.Table, slots, state, later))
+				records = append(records, c.deleted(slots, state, later, inSuccessor))
 			}
 		}
 	}
@@ -228,8 +241,8 @@ func (r RestoreOptions) amendSubject(
 
 // deleted yields the keys of the records in some slots that a restored shard has and a later one lacks. It skips the
 // slots that the later shard does not own, whose records are elsewhere.
-func deleted(
-	table record.Table, slots archive.ShardCut, restored *storage.Shard, later *storage.View,
+func (c *TableComparison) deleted(
+	slots archive.ShardCut, restored *storage.Shard, later *storage.View, inSuccessor bool,
 ) iter.Seq2[record.Record, error] {
 	return func(yield func(record.Record, error) bool) {
 		low := max(slots.Low, restored.Bounds().Low, later.Bounds().Low)
@@ -243,14 +256,28 @@ func deleted(
 			return
 		}
 		defer before.Close()
-		for was, err := range before.Records(table, low, high) {
-			var stays bool
+		for was, err := range before.Records(c.Table, low, high) {
+			var gone bool
 			if err == nil {
-				_, stays, err = later.Get(was.Key)
+				gone, err = c.isDeleted(Absence{Record: was, Restored: before, Later: later, InSuccessor: inSuccessor})
 			}
-			if (err != nil || !stays) && !yield(record.Record{Key: was.Key}, err) {
+			if (err != nil || gone) && !yield(record.Record{Key: was.Key}, err) {
 				return
 			}
 		}
 	}
+}
+
+// isDeleted reports whether a restored record is indeed absent later, and counts as deleted.
+func (c *TableComparison) isDeleted(a Absence) (bool, error) {
+	_, stays, err := a.Later.Get(a.Record.Key)
+	switch {
+	case err != nil:
+		return false, err
+	case stays:
+		return false, nil
+	case c.Withdrawn == nil:
+		return true, nil
+	}
+	return c.Withdrawn(a)
 }

@@ -92,3 +92,11 @@ func Intersect[S ~[]E, E any](some, others S) S {
 		return !slices.ContainsFunc(others, func(other E) bool { return reflect.DeepEqual(e, other) })
 	})
 }
+
+// Absence is a record that a restored shard has and a later one lacks.
+type Absence struct {
+	Record          record.Record
+	Restored, Later record.Reader
+	// InSuccessor is set if Later belongs to a cluster that was itself restored, and so may never have had the record.
+	InSuccessor bool
+}

@@ -44,6 +44,9 @@ type RecordType struct {
 	// ReapplyDeletions passes the deletions of a patient's records to Reapply too. It suits only records that never
 	// expire, because a restore cannot see why one is gone. Deletions in the control group are always passed.
 	ReapplyDeletions bool
+	// If set, Withdrawn selects the absent records that a restore passes to Reapply as deleted. Without ReapplyDeletions
+	// the deletions are not recorded, so they cost nothing, and only those up to the archive's newest moment are found.
+	Withdrawn func(Absence) (bool, error)
 	// If set, ReapplyReads reduces a record to the part that Reapply reads, so that an archive gains nothing else with it.
 	ReapplyReads func(record.Record) (record.Record, error)
 	// If set, Sharing extends the protection to all NHS numbers of a patient. It requires Reapply.

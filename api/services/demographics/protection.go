@@ -5,6 +5,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/people"
+	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
@@ -73,4 +74,19 @@ func onlyAccessStatus(rec record.Record) (record.Record, error) {
 	rec.Body = nil
 	rec.Attributes, err = people.Attributes{AccessStatus: standing}.Bytes()
 	return rec, err
+}
+
+// unlinkAgain is the service.Protection of a related person. A wrong link shows one patient in the record of another.
+func unlinkAgain(tx *txn.Tx, later record.Record) error {
+	if later.Version == 0 && tx.Version(later.Key) != 0 {
+		tx.Delete(later.Key)
+	}
+	return nil
+}
+
+// wasUnlinked reports whether an absent related person was deleted. It is created together with its Patient, so a
+// successor that lacks both has never had it.
+func wasUnlinked(a service.Absence) (bool, error) {
+	_, found, err := a.Later.Get(people.Key(fhir.Number(a.Record.Key.Subject)))
+	return found, err
 }

@@ -43,6 +43,7 @@ func (s *server) recordTypes() []service.RecordType {
 			Merge: service.MergeCombines, Unmerge: service.UnmergeSeparates, Death: service.DeathKeeps,
 			Restriction: service.RestrictionRedacts, NewIdentity: service.NewIdentityLeaves,
 		},
+		Reapply: unlinkAgain, Reapplied: "removed links", ReapplyDeletions: true, Withdrawn: wasUnlinked,
 	}, {
 		Table: record.Coverages, Description: "health insurance cards",
 		Retention: service.KeptAsHealthRecord("insurance-cards"),

@@ -2,10 +2,12 @@ package events
 
 import (
 	"bytes"
+	"iter"
 	"slices"
 	"strings"
 
 	"vertebra/api/fhir"
+	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
@@ -165,5 +167,57 @@ func reapplyListDeletions(tx *txn.Tx, later record.Record) error {
 		}
 	}
 	ownedListsTable.Put(tx, later.Key, both)
+	return nil
+}
+
+// DowngradeLists returns the rule that expresses the deletions of lists without generations, which Release10 cannot
+// read. It deletes their members, and puts all else in generation 0. control has the control group's records of the
+// table, and needed is false if none of them has a deletion.
+func DowngradeLists(control iter.Seq2[record.Record, error]) (rewrite service.Protection, needed bool, _ error) {
+	var deleted DeletedLists
+	for rec, err := range control {
+		if err != nil {
+			return nil, false, err
+		}
+		deleted.Put(rec.Key, rec.Body)
+	}
+	return func(tx *txn.Tx, rec record.Record) error {
+		switch generation := generationOf(rec); {
+		case rec.Key.Subject.Slot() == record.ControlSlot:
+			return forgetDeletions(tx, rec)
+		case deleted.has(storedMembership{rec.Key.Rest, generation}):
+			tx.Delete(rec.Key)
+		case generation > 0: // a recovered shard may be newer than the control group
+			tx.Put(record.Write{Key: rec.Key})
+		}
+		return nil
+	}, len(deleted.byOwner) > 0, nil
+}
+
+// forgetDeletions stores the record of an application's lists as an array of names.
+func forgetDeletions(tx *txn.Tx, rec record.Record) error {
+	o, err := ownedListsTable.Value(rec)
+	if err != nil {
+		return err
+	}
+	if o.Deletions > 0 {
+		ownedListsTable.Put(tx, rec.Key, ownedLists{Generations: o.Generations})
+	}
+	return nil
+}
+
+// reapplyAuthority is the service.Protection of a local authority's mailbox. One that was replaced is removed, so the
+// notices wait as dead letters until an operator sets the current one. The table's other records are left alone.
+func reapplyAuthority(tx *txn.Tx, later record.Record) error {
+	if later.Key.Subject != AuthoritySubject || later.Version == 0 { // only a successor can lack an authority
+		return nil
+	}
+	restored, found, err := tx.Get(later.Key)
+	if err != nil {
+		return err
+	}
+	if found && !bytes.Equal(restored.Body, later.Body) {
+		tx.Delete(later.Key)
+	}
 	return nil
 }

@@ -35,8 +35,11 @@ func RecordTypes() []service.RecordType {
 			Restriction: service.RestrictionSuspends, NewIdentity: service.NewIdentityLeaves,
 		},
 		Reapply: reapplyList, Reapplied: "removals of members and lists", ReapplyDeletions: true,
-	}, service.InternalTables("the settings of event delivery",
-		record.Systems, record.EventStages, record.Areas).Kept(service.KeptAsConfiguration()),
+	}, {
+		Internal: "the settings of event delivery", Retention: service.KeptAsConfiguration(),
+		Table: record.Systems, Auxiliary: []record.Table{record.EventStages, record.Areas},
+		Reapply: reapplyAuthority, Reapplied: "replaced mailboxes of local authorities",
+	},
 		service.InternalTables("large events, and the queues of webhooks",
 			record.EventParts, record.Hooks, record.HookQueues).Kept(service.Retention{
 			Period: "events 30 days; queues until delivered, or 3 days", Why: "delivery may be repeated",

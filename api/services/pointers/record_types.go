@@ -20,6 +20,7 @@ func (s *consumer) recordTypes() []service.RecordType {
 		},
 		Visibility: Visibility(), Export: Exported(), Part: s.recordPart(),
 		Kinds: kinds, Sections: []service.Section{s.section(kinds[0])},
+		Reapply: deleteAgain, Reapplied: "deletions", Withdrawn: wasWithdrawn,
 	}, {
 		Table: record.PointerPermissions, Description: "permissions for pointers",
 		Retention: service.KeptAsConfiguration(),

@@ -11,6 +11,9 @@ import (
 	"vertebra/storage/record"
 )
 
+// ErrUnreachable marks an error of [Cluster.Erasures] that another attempt may not have.
+var ErrUnreachable = errors.New("cannot reach the record of erasures")
+
 // erasureName returns the name of an erasure's object, which has only its time and ID.
 func (c Cluster) erasureName(e record.Erasure) string {
 	return path.Join(c.ID, "erasures", e.Time.UTC().Format(idTime)+"-"+e.ID)
@@ -55,7 +58,10 @@ func (a *Archive) isIntact(ctx context.Context, name string) (bool, error) {
 func (c Cluster) Erasures(ctx context.Context, since time.Time) (found []record.Erasure, _ error) {
 	folder := path.Join(c.ID, "erasures")
 	items, err := c.archive.store.list(ctx, folder)
-	errs := []error{err}
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrUnreachable, err)
+	}
+	var errs []error
 	for _, item := range items {
 		if timeOfID(item.Name).Before(since.Add(-clockMargin)) {
 			continue
@@ -66,10 +72,11 @@ func (c Cluster) Erasures(ctx context.Context, since time.Time) (found []record.
 			found = append(found, e)
 			continue
 		}
-		errs = append(errs, err)
 		if !objstore.IsUnreadable(err) {
-			break // the archive is unreachable
+			errs = append(errs, fmt.Errorf("%w: %w", ErrUnreachable, err))
+			break
 		}
+		errs = append(errs, err)
 	}
 	return found, errors.Join(errs...)
 }

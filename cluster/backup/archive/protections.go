@@ -72,7 +72,7 @@ func (c Cluster) Protections(
 	// An object from before the point in time is read in case a clock was behind, but its key may have been retired, and
 	// an operator may have deleted it.
 	precedes := func(name string) bool { return timeOfID(path.Base(name)).Add(time.Second).Before(since) }
-	// The folder may have a million earlier objects, and a recovery waits only a minute for an archive.
+	// The folder may have a million earlier objects, and the cluster is down while a recovery reads it.
 	after := since.Add(-clockMargin).UTC().Format(idTime)
 	names, err := c.protectionNames(ctx, after, func(newest time.Time) bool { return !isWellBefore(newest, since) })
 	if err != nil {

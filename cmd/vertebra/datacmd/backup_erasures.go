@@ -10,6 +10,7 @@ import (
 	"vertebra/api"
 	"vertebra/cluster/backup"
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/backup/objstore"
 	"vertebra/cluster/base"
 	"vertebra/cluster/recovery"
 	"vertebra/storage/record"
@@ -41,21 +42,25 @@ func findErasures(
 const uncheckedWarning = "WARNING: could not check for erased people:"
 
 // findSuccessors returns the clusters that took over from a point in time, or none with a warning.
-func findSuccessors(
-	ctx context.Context, out io.Writer, a *archive.Archive, m archive.Moment, isNewest bool,
-) *recovery.LaterChanges {
-	later, err := recovery.FindLater(ctx, a, m, isNewest, nil, time.Time{})
+func findSuccessors(ctx context.Context, out io.Writer, a *archive.Archive, m archive.Moment) *recovery.LaterChanges {
+	later, err := recovery.FindLater(ctx, a, m, false, nil, time.Time{})
 	if err != nil {
-		fmt.Fprintln(out, uncheckedWarning, "cannot look for successors:", err)
-		return &recovery.LaterChanges{}
+		return withoutSuccessors(out, err)
 	}
 	return later
 }
 
-// search searches the archives for the erasures and protections that the shards of a data directory may lack.
+// withoutSuccessors warns that the search for successors has failed, and returns none.
+func withoutSuccessors(out io.Writer, cause error) *recovery.LaterChanges {
+	fmt.Fprintln(out, uncheckedWarning, "cannot look for successors:", cause)
+	return &recovery.LaterChanges{}
+}
+
+// search searches the archives for the erasures and protections that the shards of a data directory may lack. It
+// fails if an archive is unreachable, and only warns of an object that no retry could read.
 func (c archiveCheck) search(
 	ctx context.Context, out io.Writer, r recovery.SurvivingState, only []base.ShardID, keys *sealed.Keyring,
-) (all backup.RecoveredErasures, protections []record.Protection) {
+) (all backup.RecoveredErasures, protections []record.Protection, _ error) {
 	var ends []time.Time
 	for _, s := range r.Shards {
 		if len(only) == 0 || slices.Contains(only, s.Shard) {
@@ -64,32 +69,37 @@ func (c archiveCheck) search(
 	}
 	all.Since = slices.MinFunc(ends, time.Time.Compare)
 	search := func(location string) error {
-		ctx, cancel := context.WithTimeout(ctx, archiveCheckTimeout)
-		defer cancel()
 		a, err := archive.Open(location, keys)
 		if err != nil {
 			return err
 		}
-		m, _, err := r.BehindArchive(ctx, a, only)
+		// Only the first contact has a time limit, because a long record may take longer to read.
+		contact, cancel := context.WithTimeout(ctx, archiveCheckTimeout)
+		defer cancel()
+		m, _, err := r.BehindArchive(contact, a, only)
 		if err != nil {
 			return err
 		}
 		later := &recovery.LaterChanges{}
 		if len(only) == 0 { // otherwise the cluster is still running, so it has no successor
 			m.Cut.Time = slices.MaxFunc(ends, time.Time.Compare)
-			later = findSuccessors(ctx, out, a, m, true)
+			if later, err = recovery.FindLater(ctx, a, m, true, nil, time.Time{}); objstore.IsUnreadable(err) {
+				later = withoutSuccessors(out, err)
+			} else if err != nil {
+				return err
+			}
 		}
 		m.Cut.Time = all.Since
 		found := findErasures(ctx, out, a, m, later)
+		if found.Unreachable != nil {
+			return found.Unreachable
+		}
 		all.Erasures = append(all.Erasures, found.Erasures...)
 		all.Unchecked = append(all.Unchecked, found.Unchecked...)
 		lacks := func(p record.Protection) bool { return r.Lacks(p, only) }
 		recorded, err := findProtections(ctx, out, a.Cluster(r.Cluster), all.Since, lacks)
-		if err != nil {
-			printOmissions(out, &recovery.LaterChanges{Omissions: []string{location + ": " + err.Error()}})
-		}
 		protections = append(protections, recorded...)
-		return nil
+		return err
 	}
 	locations := slices.Concat(r.Archives, r.ErasureArchives)
 	if c.location != "" {
@@ -101,7 +111,7 @@ func (c archiveCheck) search(
 			fmt.Fprintln(out, uncheckedWarning, location, "is ignored")
 			printOmissions(out, &recovery.LaterChanges{Omissions: []string{location + ", which is ignored"}})
 		} else if err := search(location); err != nil {
-			fmt.Fprintf(out, "%s %s: %v\n", uncheckedWarning, location, err)
+			return all, nil, unreadableArchive(location, err)
 		}
 	}
 	if len(locations) == 0 && len(only) == 0 {
@@ -109,7 +119,7 @@ func (c archiveCheck) search(
 	} else if len(all.Erasures) > 0 {
 		fmt.Fprintf(out, "erasures in the archives to apply again: %d\n", len(all.With(nil)))
 	}
-	return all, protections
+	return all, protections, nil
 }
 
 // applyErasures erases people again in shards that have just been recovered or restored.

@@ -47,7 +47,7 @@ func personAsOfCommand(p *cli.Program) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			erasures := findErasures(ctx, p.Stderr, a, m, findSuccessors(ctx, p.Stderr, a, m, false)).Erasures
+			erasures := findErasures(ctx, p.Stderr, a, m, findSuccessors(ctx, p.Stderr, a, m)).Erasures
 			names := func(e record.Erasure) bool { return slices.Contains(e.Subjects, string(number)) }
 			if slices.ContainsFunc(erasures, names) {
 				return errors.New("the person has been erased")

@@ -38,14 +38,15 @@ func (r *restoreOptions) findShardProtections(ctx context.Context) ([]record.Pro
 }
 
 // applyProtections reapplies protections in shards that have just been recovered or restored. only lists them, and is
-// empty if all have been.
+// empty if all have been. version is the cluster version of their data.
 func applyProtections(
 	ctx context.Context, out io.Writer, dir string, keys *sealed.Keyring, only []base.ShardID, all []record.Protection,
+	version int,
 ) error {
 	if len(all) == 0 {
 		return nil
 	}
-	count, err := recovery.ApplyProtections(ctx, dir, keys, only, all, api.Comparisons(time.Now()))
+	count, err := recovery.ApplyProtections(ctx, dir, keys, only, all, api.Comparisons(time.Now(), version))
 	if err != nil {
 		return fmt.Errorf("cannot reapply the later protections, so repeat the command before you start the node: %w", err)
 	}

@@ -354,7 +354,7 @@ func (r *restoreOptions) findLater(ctx context.Context, resumed *datadir.Restore
 		if len(r.Nodes) > 0 { // every replica must get the same records
 			now = r.Until()
 		}
-		later.Tables = api.Comparisons(now)
+		later.Tables = api.Comparisons(now, r.Moment.Cut.Version)
 	}
 	for _, source := range later.Sources {
 		m := source.Moment
@@ -413,7 +413,8 @@ func (r *restoreOptions) oneShard(ctx context.Context) (err error) {
 		DryRun: r.dryRun, DiscardNewer: r.exactly,
 	})
 	if err == nil && !r.dryRun {
-		err = applyProtections(ctx, r.Stdout, r.Dir, r.Keys, []base.ShardID{base.ShardID(r.shard)}, protections)
+		only := []base.ShardID{base.ShardID(r.shard)}
+		err = applyProtections(ctx, r.Stdout, r.Dir, r.Keys, only, protections, m.Cut.Version)
 	}
 	if err == nil && !r.dryRun {
 		err = applyErasures(ctx, r.Stdout, recovery.ErasureOptions{

@@ -54,13 +54,20 @@ func RecoverCommand(p *cli.Program) *cobra.Command {
 		if err := remains.MayRecover(ids, lost); err != nil {
 			return fmt.Errorf("recover: %w", err)
 		}
-		if behind := archives.compare(ctx, p.Stdout, remains, ids, keys); behind != nil && yes {
-			return fmt.Errorf("recover: %w", behind)
-		} else if behind != nil {
-			_, err := fmt.Fprintf(p.Stdout, "Nothing was changed, and --yes would be refused: %v\n", behind)
+		reject := func(reason error) error {
+			if yes {
+				return fmt.Errorf("recover: %w", reason)
+			}
+			_, err := fmt.Fprintf(p.Stdout, "Nothing was changed, and --yes would be refused: %v\n", reason)
 			return err
 		}
-		erasures, protections := archives.search(ctx, p.Stdout, remains, ids, keys)
+		if err := archives.compare(ctx, p.Stdout, remains, ids, keys); err != nil {
+			return reject(err)
+		}
+		erasures, protections, err := archives.search(ctx, p.Stdout, remains, ids, keys)
+		if err != nil {
+			return reject(err)
+		}
 		what, givenUp := "the cluster is", remains.Others
 		if len(ids) > 0 {
 			what = "these shards are"
@@ -85,7 +92,7 @@ func RecoverCommand(p *cli.Program) *cobra.Command {
 			err = recovery.Recover(ctx, data, keys, auditdir.Name)
 		}
 		if err == nil {
-			err = applyProtections(ctx, p.Stdout, data, keys, ids, protections)
+			err = applyProtections(ctx, p.Stdout, data, keys, ids, protections, remains.Version)
 		}
 		if err == nil {
 			err = applyErasures(ctx, p.Stdout, recovery.ErasureOptions{Dir: data, Keys: keys, Shards: ids, Found: erasures})

@@ -26,11 +26,20 @@ type archiveCheck struct {
 
 func (c *archiveCheck) flags(flags *pflag.FlagSet) {
 	flags.StringVar(&c.location, "archive", "", "archive to compare the directory with (default: those of the schedule and the last backup)")
-	flags.BoolVar(&c.ignore, "ignore-archive", false, "do not read the archive, and recover even if it has newer data")
+	flags.BoolVar(&c.ignore, "ignore-archive", false,
+		"recover without the archive's erasures and protections, even if it is unreadable or has newer data")
 }
 
-// compare returns an error if an archive has entries that the data directory lacks. For every other archive it prints
-// the result, or a warning if the archive was not read.
+// unreadableArchive returns the error for an archive that a recovery needs. The recovered cluster has a new ID, and
+// never looks at its predecessor's erasures and protections.
+func unreadableArchive(location string, cause error) error {
+	return fmt.Errorf("cannot read the archive %s: %w. It may have later erasures, restrictions and revocations, which "+
+		"a recovery would undo. Try again, name another location with --archive, or go on without them with "+
+		"--ignore-archive", location, cause)
+}
+
+// compare returns an error if an archive cannot be read, or has entries that the data directory lacks. For every other
+// archive it prints the result.
 func (c archiveCheck) compare(ctx context.Context, out io.Writer, r recovery.SurvivingState, only []base.ShardID, keys *sealed.Keyring) error {
 	locations := r.Archives
 	if c.location != "" {
@@ -52,10 +61,8 @@ func (c archiveCheck) compare(ctx context.Context, out io.Writer, r recovery.Sur
 		switch end := archive.Stamp(newest.Cut.Time); {
 		case ctx.Err() != nil:
 			return ctx.Err()
-		case err != nil && c.location != "":
-			return fmt.Errorf("cannot read the archive %s: %w", location, err)
 		case err != nil:
-			fmt.Fprintf(out, "WARNING: cannot read the archive %s, which may have newer data: %v\n", location, err)
+			return unreadableArchive(location, err)
 		case len(behind) > 0:
 			return fmt.Errorf("the archive %s has newer entries for shards %v, up to %s: keep them with "+
 				"`vertebra backup restore --cluster %s`, or discard them with --ignore-archive", location, behind, end, r.Cluster)

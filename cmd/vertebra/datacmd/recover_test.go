@@ -2,10 +2,16 @@ package datacmd
 
 import (
 	"net"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
+	"vertebra/cluster/backup"
+	"vertebra/cluster/clustertest"
 	"vertebra/cluster/placement"
+	"vertebra/cluster/recovery"
+	"vertebra/cmd/vertebra/cli"
 )
 
 func TestBarred(t *testing.T) {
@@ -33,4 +39,41 @@ func TestAnswering(t *testing.T) {
 		t.Errorf("%q answer", up)
 	}
 	_ = here.Close()
+}
+
+func TestRecoverNeedsItsArchive(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		n, location := clustertest.StartPopulated(t, 1), t.TempDir()
+		clustertest.TakeBackup(t, n, backup.Job{Archive: location})
+		clustertest.CloseNode(t, n)
+		dir := n.Config().Dir
+		before, err := recovery.Inspect(dir, nil)
+		clustertest.NoError(t, err)
+		expectRejection := func(what string) {
+			t.Helper()
+			status, out := runCommand(t, RecoverCommand, "--data", dir, "--yes")
+			namesCause := strings.Contains(out, "cannot read the archive "+location)
+			if status != cli.ExitFailed || !namesCause || !strings.Contains(out, "--ignore-archive") {
+				t.Fatalf("without %s: status %d, output %q", what, status, out)
+			}
+			after, err := recovery.Inspect(dir, nil)
+			clustertest.NoError(t, err)
+			if after.Cluster != before.Cluster || after.Shards[0].Last != before.Shards[0].Last {
+				t.Fatalf("without %s, the directory has changed", what)
+			}
+		}
+
+		// A folder that is a link to itself cannot be listed, while the rest of the archive can.
+		for _, name := range []string{"erasures", "protections"} {
+			folder := filepath.Join(location, before.Cluster, name)
+			clustertest.NoError(t, os.Symlink(folder, folder))
+			expectRejection("the " + name)
+			clustertest.NoError(t, os.Remove(folder))
+		}
+		clustertest.NoError(t, os.RemoveAll(location))
+		expectRejection("the archive")
+		if status, out := runCommand(t, RecoverCommand, "--data", dir, "--yes", "--ignore-archive"); status != 0 {
+			t.Errorf("with --ignore-archive: status %d, output %q", status, out)
+		}
+	})
 }
