@@ -40,8 +40,8 @@ const (
 	// Aliases maps a client-chosen record ID to its patient. Subject is derived from the service and the ID; Rest is
 	// empty.
 	Aliases Table = 14
-	// AliasFences fences aborted attempts to create a record, so that they can never succeed. Subject is the patient;
-	// Rest is the Subject of the ID's alias. The record with an empty Rest changes with each conditional create.
+	// AliasFences stops aborted attempts and repeated loads from creating a record. Subject is the patient; Rest is the
+	// Subject of the ID's alias, with a prefix for a load. That with an empty Rest changes with each conditional create.
 	AliasFences Table = 15
 	// MergedNumbers lists the NHS numbers that were merged into a patient's. Rest is empty.
 	MergedNumbers Table = 16
