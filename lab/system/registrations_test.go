@@ -42,6 +42,8 @@ func registrationRows(keys [2]string, webhook, archive string) []registrationRow
 	onOff := [2]string{"true", "false"}
 	urls := [2]string{"https://one.example/keys", "https://two.example/keys"}
 	limit := map[string][2]string{"quota": {"3000/1m", "4000/1m"}, "spike": {"100", "200"}}
+	// The time of a provider's registration is no setting, and changes with its keys.
+	const issuerSettings = "{issuer,provider,audiences,keys,keysUrl,rolesUrl}"
 	return []registrationRow{{
 		command: "access app", name: "my-system", show: "access show my-system",
 		settings: map[string][2]string{
@@ -51,11 +53,13 @@ func registrationRows(keys [2]string, webhook, archive string) []registrationRow
 		},
 	}, {
 		command: "access issuer add", name: "https://staff.example", show: "access issuer show https://staff.example",
+		field: issuerSettings,
 		settings: map[string][2]string{
 			"jwks-url": urls, "audience": {"a,b", "c"}, "roles-url": {urls[0] + "/{user}", urls[1] + "/{user}"},
 		},
 	}, {
 		command: "access issuer add", name: "https://login.example", show: "access issuer show https://login.example",
+		field:    issuerSettings,
 		settings: map[string][2]string{"provider": {"nhs-login", "cis2"}, "jwks": keys, "audience": {"a", "b"}},
 	}, {
 		command: "access org add", name: "A83008", show: "access org show A83008",
