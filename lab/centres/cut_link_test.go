@@ -13,6 +13,7 @@ import (
 	"vertebra/bench/call"
 	"vertebra/cluster/base"
 	"vertebra/cluster/clustertest"
+	"vertebra/cluster/shard/detour"
 	"vertebra/lab/simnet"
 	"vertebra/lab/testenv"
 )
@@ -163,8 +164,9 @@ func TestOrdinaryJitterMovesNoLeader(t *testing.T) {
 
 // A write that is released to a neighbour would wait for it in vain.
 func TestAWriteGoesAroundABadNeighbour(t *testing.T) {
-	// Reading the patient from dc1 takes up to 61 ms, and a commit without a release 82.
-	const limit = 150 * time.Millisecond
+	// Reading the patient from dc1 takes up to 61 ms, and a commit without a release 82. The first read also waits for
+	// the neighbour, unless a late ping has already made that doubtful.
+	const limit = 150*time.Millisecond + detour.MinDelay
 	clustertest.Simulate(t, func(t *testing.T) {
 		d := startDetours(t, 2*centres)
 		neighbours := d.nodesIn(2)
