@@ -313,7 +313,7 @@ func TestDeaths(t *testing.T) {
 			s.load(d.plain())
 			for i, update := range []string{"", "cancelled"} {
 				var made atomic.Int64
-				s.intercept(func(subject record.Subject, decide func(context.Context) error) error {
+				stop := s.interceptRequests(func(subject record.Subject, decide func(context.Context) error) error {
 					if !strings.HasPrefix(string(subject), "death/") && string(subject) != d.number {
 						return decide(t.Context())
 					}
@@ -326,7 +326,7 @@ func TestDeaths(t *testing.T) {
 					return base.ErrOutcomeUnknown
 				})
 				s.expect(s.register(cut, update, died, d), 504)
-				s.intercept(nil)
+				stop()
 				s.pass(10 * time.Second)
 				s.await("the timer", func() bool { return s.version(fmt.Sprint("death/", cut), record.DeathRegistrations) == uint64(2*i+2) })
 				s.expectDeath(d, []string{died, ""}[i], []string{"2", "U"}[i], fmt.Sprint(2+i))
@@ -335,15 +335,15 @@ func TestDeaths(t *testing.T) {
 	})
 	run("a step that arrives late changes nothing", func(t *testing.T) {
 		var late func(context.Context) error
-		s.intercept(func(subject record.Subject, decide func(context.Context) error) error {
+		stop := s.interceptRequests(func(subject record.Subject, decide func(context.Context) error) error {
 			if string(subject) == winifred.number {
-				s.intercept(nil)
 				late = decide
 				return base.ErrOutcomeUnknown
 			}
 			return decide(t.Context())
 		})
 		s.expect(s.register(1, "", died, winifred), 504)
+		stop()
 		s.expect(s.register(1, "cancelled", died, winifred), 200, "status", "cancelled")
 		if err := late(t.Context()); err != nil {
 			t.Fatal(err)

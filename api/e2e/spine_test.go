@@ -51,8 +51,11 @@ type spine struct {
 	accesses []audit.Entry
 	events   []record.Event
 	// If set, around wraps each transaction of the edge.
-	around func(subject record.Subject, decide func(context.Context) error) error
+	around aroundFunc
 }
+
+// aroundFunc wraps a transaction, which decide runs.
+type aroundFunc func(subject record.Subject, decide func(context.Context) error) error
 
 // begin empties the node.
 func (s *spine) begin(t *testing.T) {
@@ -66,10 +69,22 @@ func (s *spine) begin(t *testing.T) {
 	s.accesses, s.events = nil, nil
 }
 
-func (s *spine) intercept(around func(subject record.Subject, decide func(context.Context) error) error) {
+func (s *spine) intercept(around aroundFunc) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.around = around
+}
+
+// aroundKey is the context key of a function that takes the place of spine.around for one request.
+type aroundKey struct{}
+
+// interceptRequests is like intercept, but leaves the transactions of background work alone, whose timing varies.
+func (s *spine) interceptRequests(around aroundFunc) (stop func()) {
+	plain := s.handler
+	s.handler = http.HandlerFunc(func(resp http.ResponseWriter, req *http.Request) {
+		plain.ServeHTTP(resp, req.WithContext(context.WithValue(req.Context(), aroundKey{}, around)))
+	})
+	return func() { s.handler = plain }
 }
 
 func (s *spine) Backfilled(ctx context.Context, name string) (bool, error) {
@@ -104,6 +119,9 @@ func (s *spine) Update(ctx context.Context, subject record.Subject, request reco
 	s.mu.Lock()
 	around := s.around
 	s.mu.Unlock()
+	if own, ok := ctx.Value(aroundKey{}).(aroundFunc); ok {
+		around = own
+	}
 	if around != nil { // the test decides how often the transaction runs
 		err = around(subject, func(ctx context.Context) error {
 			_, err := attempt(ctx)
