@@ -18,6 +18,7 @@ import (
 	"vertebra/cmd/vertebra/admincmd"
 	"vertebra/cmd/vertebra/cli"
 	"vertebra/cmd/vertebra/loadcmd"
+	"vertebra/lab/doctest"
 )
 
 // TestAccessCommands runs a sequence of access commands against a node in strict mode.
@@ -103,7 +104,7 @@ func TestLoadSignsInAgain(t *testing.T) {
 
 // The commands accept every scope that the documentation mentions.
 func TestDocumentedScopesAreKnown(t *testing.T) {
-	pages := documents(t)
+	pages := doctest.Pages(t)
 	_, section, _ := strings.Cut(pages["../../docs/guides/authentication.md"], "\n## Scopes\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 	listed := regexp.MustCompile("`([a-z]+:[^`]+|patient/[^`]+)`").FindAllStringSubmatch(section, -1)

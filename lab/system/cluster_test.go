@@ -22,7 +22,7 @@ import (
 	"vertebra/cmd/vertebra/node"
 )
 
-var rewriteTranscripts = flag.Bool("rewrite", false, "rewrite the cluster commands' transcripts and docs/reference")
+var rewriteTranscripts = flag.Bool("rewrite", false, "rewrite the recorded transcripts and effects, and docs/reference")
 
 // TestClusterTranscripts runs the scripts in testdata/cluster. Each line has one of these forms:
 //

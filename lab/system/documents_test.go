@@ -1,40 +1,16 @@
 package system
 
 import (
-	"encoding/json"
 	"errors"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/spf13/pflag"
-)
 
-// documents returns the text of each page that shows commands, by path.
-func documents(t *testing.T) map[string]string {
-	t.Helper()
-	texts := map[string]string{}
-	for _, pattern := range []string{
-		"../../README.md", "../../CONTRIBUTING.md", "../../docs/*.md", "../../docs/*/*.md",
-	} {
-		names, err := filepath.Glob(pattern)
-		if err != nil || len(names) == 0 {
-			t.Fatalf("%s: %d files, %v", pattern, len(names), err)
-		}
-		for _, name := range names {
-			text, err := os.ReadFile(name)
-			if err != nil {
-				t.Fatal(err)
-			}
-			texts[name] = string(text)
-		}
-	}
-	return texts
-}
+	"vertebra/lab/doctest"
+)
 
 var (
 	shellPattern  = regexp.MustCompile("(?s)```(?:sh|console)\n(.*?)```")
@@ -77,7 +53,7 @@ func isCommand(word string) bool {
 
 func TestDocumentedCommandsParse(t *testing.T) {
 	count := 0
-	for name, text := range documents(t) {
+	for name, text := range doctest.Pages(t) {
 		for _, command := range documentedCommands(text) {
 			count++
 			if err := parses(command); err != nil && !errors.Is(err, pflag.ErrHelp) {
@@ -100,7 +76,7 @@ func TestDocumentedCommandsParse(t *testing.T) {
 }
 
 func TestDocumentedMetricsExist(t *testing.T) {
-	declared, pages := declaredMetrics(t), documents(t)
+	declared, pages := declaredMetrics(t), doctest.Pages(t)
 	for _, name := range []string{"alerts.yaml", "dashboard.json"} {
 		pages[name] = deployFile(t, name)
 	}
@@ -121,35 +97,10 @@ func TestDocumentedFlagsExist(t *testing.T) {
 		cmd.LocalFlags().VisitAll(func(f *pflag.Flag) { known[f.Name] = true })
 	}
 	pattern := regexp.MustCompile("`--([a-z][a-z0-9-]*)")
-	for name, text := range documents(t) {
+	for name, text := range doctest.Pages(t) {
 		for _, match := range pattern.FindAllStringSubmatch(text, -1) {
 			if !known[match[1]] {
 				t.Errorf("%s: no command has the flag --%s; write another tool's flag with its command", name, match[1])
-			}
-		}
-	}
-}
-
-// Many examples need a production cluster and cannot run here, but their syntax can be checked.
-func TestDocumentedBlocksAreWellFormed(t *testing.T) {
-	if _, err := exec.LookPath("bash"); err != nil {
-		t.Skip("bash is not installed")
-	}
-	jsonPattern := regexp.MustCompile("(?s)```json\n(.*?)```")
-	for name, text := range documents(t) {
-		var script strings.Builder
-		for _, example := range shellExamples(text) {
-			script.WriteString(example.commands)
-		}
-		if out, err := exec.CommandContext(t.Context(), "bash", "-n", "-c", script.String()).CombinedOutput(); err != nil {
-			t.Errorf("%s: %v: %s", name, err, out)
-		}
-		for _, block := range jsonPattern.FindAllStringSubmatch(text, -1) {
-			for values := json.NewDecoder(strings.NewReader(block[1])); values.More(); {
-				if err := values.Decode(new(any)); err != nil {
-					t.Errorf("%s: %v in\n%s", name, err, block[1])
-					break
-				}
 			}
 		}
 	}

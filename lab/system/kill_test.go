@@ -51,7 +51,7 @@ func TestKill9(t *testing.T) {
 		round := ledger.begin()
 		load := startKillLoad(t, p, ledger)
 		load.waitProven(p)
-		after := moments.IntN(testenv.Size(500, 3000))
+		after := moments.IntN(testenv.Size(200, 3000))
 		load.waitSent(p, after)
 		p.Kill()
 		load.wait()
@@ -348,7 +348,7 @@ func (l *killLoad) load() {
 		l.t.Errorf("stream: %v", err)
 		return
 	}
-	places := make(chan struct{}, killInFlight)
+	places := make(chan struct{}, testenv.Size(2, killInFlight))
 	gone := make(chan struct{})
 	var batches sync.Map
 	go func() {

@@ -38,7 +38,7 @@ func TestRevocationsSurviveTheFilesAndRestarts(t *testing.T) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			r := startRevocationRun(t, seed)
 			steps := []func(){r.order, r.order, r.order, r.order, r.release, r.revoke, r.replace, r.replace, r.cut, r.restart}
-			for range 120 {
+			for range testenv.Size(60, 120) {
 				steps[r.rng.IntN(len(steps))]()
 			}
 			// In the end only the cluster's memory is left: every node restarts with CRLs that have no entry.

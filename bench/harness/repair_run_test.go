@@ -1,4 +1,4 @@
-package system
+package harness
 
 import (
 	"slices"
@@ -7,11 +7,18 @@ import (
 
 	"vertebra/bench"
 	"vertebra/bench/faults"
-	"vertebra/bench/harness"
 	"vertebra/lab/testenv"
 )
 
-func smallRepair(t *testing.T) harness.Repair {
+// built is the program that the tests run as real processes.
+var built testenv.Binary
+
+func TestMain(m *testing.M) {
+	defer built.Remove()
+	testenv.Suite{M: m}.Run()
+}
+
+func smallRepair(t *testing.T) Repair {
 	mix, err := bench.LookupMix(bench.SpineDay)
 	if err != nil {
 		t.Fatal(err)
@@ -19,12 +26,12 @@ func smallRepair(t *testing.T) harness.Repair {
 	lab := faults.Default(built.Path(t))
 	lab.Shards, lab.Dir = 1, t.TempDir()
 	const brief = 200 * time.Millisecond
-	plan := harness.Plan{
+	plan := Plan{
 		Lab: lab, WarmUp: brief, Measure: brief, OnProgress: func(line string) { t.Log(line) },
 		Load: bench.LoadSettings{Mix: mix, Protocol: bench.HTTP, Clients: 2, People: 40, Seed: 1, Uniform: true},
 	}
 	pacing := faults.Pacing{CopyRate: 16, BulkShare: 0.5}
-	return harness.Repair{
+	return Repair{
 		Plan: plan, Share: 0.25, Away: 5 * brief, Timeout: testenv.HangTimeout, Pacings: []faults.Pacing{pacing}, Turns: 1,
 	}
 }

@@ -1,4 +1,4 @@
-package e2e
+package system
 
 import (
 	"crypto/sha256"
@@ -29,6 +29,7 @@ import (
 // and matches their events. It shows that an optimisation changes no byte of a mutation or a notification. After an
 // intended change, run it with -rewrite.
 func TestSeededChangesHaveTheRecordedEffects(t *testing.T) {
+	t.Parallel()
 	const golden = "testdata/patient_changes.txt"
 	effects := effectLog{}
 	for seed := range uint64(20) {
@@ -38,7 +39,7 @@ func TestSeededChangesHaveTheRecordedEffects(t *testing.T) {
 	for _, kind := range slices.Sorted(maps.Keys(effects)) {
 		fmt.Fprintf(&got, "%.8x %4d %s\n", sha256.Sum256(slices.Concat(effects[kind]...)), len(effects[kind]), kind)
 	}
-	if *rewrite {
+	if *rewriteTranscripts {
 		if err := os.WriteFile(golden, []byte(got.String()), 0o644); err != nil {
 			t.Fatal(err)
 		}

@@ -1,4 +1,4 @@
-package system
+package doctest
 
 import (
 	"net"
@@ -47,8 +47,7 @@ func followClusterTasks(t *testing.T, tasks string) {
 	}
 	addresses, moved := movePorts(t, defaultHTTPPort, defaultGRPCPort, defaultAdminPort)
 	arguments := append(strings.Fields(command[1]), "--patients", "10")
-	sandbox := startAt(t, builtBinary(t), moved[defaultHTTPPort], moved[defaultGRPCPort], moved[defaultAdminPort],
-		arguments...)
+	sandbox := startDev(t, moved[defaultHTTPPort], moved[defaultGRPCPort], moved[defaultAdminPort], arguments...)
 	setup := sectionExamples(t, "tutorial.md", "Setting up")
 	runInShell(t, addresses, sandbox.admin, slices.Concat(setup, shellExamples(tasks)))
 }

@@ -1,4 +1,4 @@
-package system
+package doctest
 
 import (
 	"context"
@@ -41,7 +41,7 @@ func shellExamples(page string) (examples []shellExample) {
 // sectionExamples returns the examples under a heading of a page in docs, and fails the test if there are none.
 func sectionExamples(t *testing.T, page, heading string) []shellExample {
 	t.Helper()
-	_, section, _ := strings.Cut(documents(t)["../../docs/"+page], "\n## "+heading+"\n")
+	_, section, _ := strings.Cut(Pages(t)["../../docs/"+page], "\n## "+heading+"\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 	examples := shellExamples(section)
 	if len(examples) == 0 {
@@ -51,10 +51,11 @@ func sectionExamples(t *testing.T, page, heading string) []shellExample {
 }
 
 // startExampleSandbox starts a sandbox for the manual's examples, or skips the test if a tool that they use is missing.
-func startExampleSandbox(t *testing.T) *process {
+func startExampleSandbox(t *testing.T) *devProcess {
 	t.Helper()
 	requireExampleTools(t)
-	return startProcess(t, builtBinary(t), "dev", "--patients", "10")
+	ports := freeAddresses(t, 3)
+	return startDev(t, ports[0], ports[1], ports[2], "dev", "--patients", "10")
 }
 
 // requireExampleTools skips the test if a tool that the manual's examples use is missing.
@@ -68,7 +69,7 @@ func requireExampleTools(t *testing.T) {
 }
 
 // runShellExamples runs the examples in one shell against the sandbox, and checks the output of each.
-func runShellExamples(t *testing.T, sandbox *process, examples []shellExample) {
+func runShellExamples(t *testing.T, sandbox *devProcess, examples []shellExample) {
 	t.Helper()
 	runInShell(t, strings.NewReplacer("127.0.0.1:8080", sandbox.http), sandbox.admin, examples)
 }
@@ -87,7 +88,7 @@ func runInShell(t *testing.T, addresses *strings.Replacer, admin string, example
 	shell := exec.CommandContext(ctx, "bash", "-c", script)
 	shell.Dir, shell.WaitDelay = t.TempDir(), time.Second
 	shell.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	path := filepath.Dir(builtBinary(t)) + string(filepath.ListSeparator) + os.Getenv("PATH")
+	path := filepath.Dir(built.Path(t)) + string(filepath.ListSeparator) + os.Getenv("PATH")
 	shell.Env = append(os.Environ(), "PATH="+path, "VERTEBRA_OPERATOR_ADMIN="+admin, "no_proxy=*")
 	out, err := shell.CombinedOutput()
 	if shell.Process != nil {
@@ -109,7 +110,7 @@ func runInShell(t *testing.T, addresses *strings.Replacer, admin string, example
 func TestFirstHour(t *testing.T) {
 	t.Parallel()
 	requireExampleTools(t)
-	oneNode, cluster, found := strings.Cut(documents(t)["../../docs/tutorial.md"], "\n## 13. Run a cluster\n")
+	oneNode, cluster, found := strings.Cut(Pages(t)["../../docs/tutorial.md"], "\n## 13. Run a cluster\n")
 	if !found {
 		t.Fatal("the tutorial has no cluster")
 	}
@@ -133,7 +134,7 @@ func followSandboxTasks(t *testing.T, tasks string) {
 	sandbox := startExampleSandbox(t)
 	checkManualIsServed(t, sandbox)
 	// The README's other blocks build and start the program.
-	readme := shellExamples(documents(t)["../../README.md"])
+	readme := shellExamples(Pages(t)["../../README.md"])
 	if readme = slices.DeleteFunc(readme, func(e shellExample) bool { return e.output == "" }); len(readme) == 0 {
 		t.Error("the README has no example with output")
 	}
@@ -141,12 +142,17 @@ func followSandboxTasks(t *testing.T, tasks string) {
 }
 
 // checkManualIsServed checks that the binary has every page and image.
-func checkManualIsServed(t *testing.T, sandbox *process) {
+func checkManualIsServed(t *testing.T, sandbox *devProcess) {
 	t.Helper()
 	err := fs.WalkDir(os.DirFS("../../docs"), ".", func(name string, _ fs.DirEntry, err error) error {
 		if strings.HasSuffix(name, ".md") || strings.HasPrefix(name, "images/") {
-			if status, _ := get(t, sandbox.base()+"/manual/"+name); status != http.StatusOK {
-				t.Errorf("/manual/%s: %d", name, status)
+			resp, err := http.Get("http://" + sandbox.http + "/manual/" + name)
+			if err != nil {
+				return err
+			}
+			defer resp.Body.Close()
+			if resp.StatusCode != http.StatusOK {
+				t.Errorf("/manual/%s: %d", name, resp.StatusCode)
 			}
 		}
 		return err
@@ -161,7 +167,7 @@ func checkManualIsServed(t *testing.T, sandbox *process) {
 // another page changes.
 func TestServicePages(t *testing.T) {
 	t.Parallel()
-	pages := documents(t)
+	pages := Pages(t)
 	index := pages["../../docs/services/README.md"]
 	helpers := slices.Concat(sectionExamples(t, "tutorial.md", "Setting up")[:1],
 		sectionExamples(t, "services/README.md", "Running the examples"))
@@ -195,7 +201,7 @@ func TestServicePages(t *testing.T) {
 }
 
 func TestSandboxPageHasEveryPersona(t *testing.T) {
-	page := documents(t)["../../docs/guides/sandbox.md"]
+	page := Pages(t)["../../docs/guides/sandbox.md"]
 	for _, persona := range access.Personas() {
 		if !strings.Contains(page, "`"+persona+"`") {
 			t.Errorf("docs/guides/sandbox.md does not have the persona %s", persona)
