@@ -78,7 +78,7 @@ func beginTraffic(t *testing.T, nodes func() []*cluster.Node) *traffic {
 				c.round(client + trafficClients*rand.N(trafficPeople/trafficClients))
 				c.rounds.Add(1)
 				if SimulatedHost(t) != nil {
-					ThinkTime(t, testenv.Size(50*time.Millisecond, 20*time.Millisecond))
+					ThinkTime(t, testenv.Size(100*time.Millisecond, 20*time.Millisecond))
 				}
 			}
 		})

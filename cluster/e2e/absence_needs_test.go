@@ -127,7 +127,7 @@ func TestCollectionWaitsOnlyWhileTheLogReachesAMember(t *testing.T) {
 		for _, leader := range []int{0, 1} {
 			// The second leader has restarted, so only the control group knows that the member has been passed.
 			written := a.replica(0).Visible.Load()
-			Pause(t, 150*time.Second)
+			Pause(t, 100*time.Second)
 			if floor := a.replica(leader).State.Floor(); floor < written {
 				t.Errorf("n%d collects only up to %d of %d", leader+1, floor, written)
 			}

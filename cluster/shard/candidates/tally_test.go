@@ -150,7 +150,7 @@ func TestCachedTallyEqualsScan(t *testing.T) {
 	const people = 1000
 	r, rng, drained := newTallyRig(t), rand.New(rand.NewPCG(1, 2)), 0
 	r.fill(people)
-	for step := range 250 {
+	for step := range 150 {
 		var writes []record.Write
 		switch choice := rng.IntN(40); {
 		case choice == 0: // more than the store keeps

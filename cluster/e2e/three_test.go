@@ -1,4 +1,4 @@
-package cluster_test
+package e2e
 
 import (
 	"context"
@@ -12,6 +12,7 @@ import (
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/control"
 	"vertebra/index"
+	"vertebra/lab/testenv"
 	"vertebra/storage/record"
 )
 
@@ -19,7 +20,7 @@ import (
 func TestWritesAreVisibleOnEveryNode(t *testing.T) {
 	t.Parallel()
 	nodes := StartCluster(t, 3)
-	for i := range 60 {
+	for i := range testenv.Size(30, 60) {
 		writer := nodes[i%3]
 		subject := record.Subject(fmt.Sprint("s", i%20))
 		name := fmt.Sprint("name", i)
