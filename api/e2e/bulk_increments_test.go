@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"vertebra/api"
 	"vertebra/cluster/clustertest"
 	"vertebra/lab/testenv"
 	"vertebra/storage/record"
@@ -18,7 +17,7 @@ import (
 func TestIncrementsAddUpForEveryType(t *testing.T) {
 	clustertest.Simulate(t, func(t *testing.T) {
 		var kinds []*lifeKind
-		for _, declared := range api.Catalogue().Personal() {
+		for _, declared := range catalogue().Personal() {
 			if declared.Export.Resources != nil {
 				kinds = append(kinds, &lifeKind{declared.RecordType, lifeDrivers()[declared.Table]})
 			}

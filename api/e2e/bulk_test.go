@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -26,7 +27,9 @@ import (
 
 const bulkBase = "/bulk-data/FHIR/R4"
 
-func citizenNumber(i int) string { return string(people.New(1).Number(i)) }
+func citizenNumber(i int) string { return string(citizenGenerator().Number(i)) }
+
+var citizenGenerator = sync.OnceValue(func() *people.Generator { return people.New(1) })
 
 // citizen returns a Patient with the given confidentiality code. The extra fields replace or extend the defaults.
 func citizen(i int, security string, more ...string) string {

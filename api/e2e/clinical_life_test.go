@@ -12,7 +12,6 @@ import (
 	"github.com/google/uuid"
 	"github.com/tidwall/gjson"
 
-	"vertebra/api"
 	"vertebra/api/fhir"
 	"vertebra/api/framework/carry"
 	"vertebra/api/framework/people"
@@ -235,7 +234,7 @@ func (r clinicalRig) newIdentity(to details) (release func()) {
 		Number: fhir.Number(to.number), Patient: resource(to)}, r.Now())
 	r.load(to.plain(), r.patient.line("U", "", `"invalidated":true`))
 	var releases []func(carry.Release)
-	for _, kind := range api.Catalogue() {
+	for _, kind := range catalogue() {
 		switch kind.Table {
 		case record.Prescriptions, record.SummaryStates, record.Pointers, record.Immunisations, record.Preferences,
 			record.SafeguardingPlans, record.InvitationPreferences, record.Communications:
@@ -274,7 +273,7 @@ func (r clinicalRig) newIdentity(to details) (release func()) {
 func (r clinicalRig) lacks(n string, texts ...string) {
 	r.t.Helper()
 	err := r.env().Store.View(r.t.Context(), record.Subject(n), func(v record.Reader) error {
-		for _, kind := range api.Catalogue().Personal() {
+		for _, kind := range catalogue().Personal() {
 			for _, table := range append([]record.Table{kind.Table}, kind.Auxiliary...) {
 				for rec := range v.Scan(record.Subject(n), table) {
 					stored := strings.ToLower(rec.Key.Rest + string(rec.Attributes) + string(rec.Body))

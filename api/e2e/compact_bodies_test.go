@@ -161,7 +161,7 @@ func TestEveryVersionOfASummaryReadsBack(t *testing.T) {
 }
 
 func testSummaryVersions(t *testing.T, seed uint64) {
-	const steps = 100
+	steps := testenv.Size(70, 100)
 	r, rng := newBodyRig(t), rand.New(rand.NewPCG(seed, 0))
 	var patients []details
 	var unsent [][][]byte

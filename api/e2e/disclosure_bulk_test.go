@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"vertebra/api"
 	"vertebra/api/fhir"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
@@ -31,7 +30,7 @@ func (w *disclosureRig) exported() (lines string) {
 				w.Fatal(err, failed, unreadable)
 			}
 			for _, one := range all {
-				if one.Body, err = api.VisibilityPolicy().Rule(one.Type).Show(visibility.Export, holder.Restrictions, one.Body); err != nil {
+				if one.Body, err = visibilityPolicy().Rule(one.Type).Show(visibility.Export, holder.Restrictions, one.Body); err != nil {
 					w.Fatal(err)
 				}
 				lines += string(one.Body)

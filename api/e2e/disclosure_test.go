@@ -86,6 +86,9 @@ func TestDisclosurePaths(t *testing.T) {
 					continue // a privileged application sees restricted patients in full
 				}
 				for _, over := range [...]string{"HTTP", "gRPC"} {
+					if code == "U" && over == "gRPC" && !testenv.Long() {
+						continue // the control needs only one protocol
+					}
 					r := ask(w)
 					if name == "outsider" && r.method != "GET" && r.method != "" {
 						continue // it stays a reader of what others wrote

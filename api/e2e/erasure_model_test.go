@@ -75,7 +75,7 @@ func TestErasuresAgainstAModel(t *testing.T) {
 				"restore":                     func(string) { m.restoreSaved() },
 			}
 			names := slices.Sorted(maps.Keys(operations))
-			for range 4 {
+			for range testenv.Size(2, 4) {
 				m.rng.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
 				for _, name := range names {
 					n := m.pick(func(s modelNumber) bool { return !strings.HasPrefix(name, "unmerge") || s.into != "" })

@@ -32,7 +32,7 @@ type erasureRig struct {
 
 // newErasureRig starts a cluster on a fixed date. The test must run in clustertest.Simulate.
 func newErasureRig(t *testing.T, count int, changes ...func(*cluster.Config)) *erasureRig {
-	w := &erasureRig{spines: newSpines(t, count, changes...)}
+	w := &erasureRig{spines: newSpines(t, count, append(changes, beatSlowly)...)}
 	s := w.spines[0]
 	(&secretWorld{spine: s}).register()
 	for _, id := range []string{lifeMailbox, "CLINIC", "B86016GP"} {
@@ -43,7 +43,7 @@ func newErasureRig(t *testing.T, count int, changes ...func(*cluster.Config)) *e
 		lifeModel: lifeModel{owners: map[string]*lifeNumber{}, marks: map[string]*lifeRecord{}}, happened: map[string]int{},
 	}
 	drivers := lifeDrivers()
-	for _, declared := range api.Catalogue().Personal() {
+	for _, declared := range catalogue().Personal() {
 		driver := drivers[declared.Table]
 		for d := &driver; d != nil; d = d.other {
 			w.kinds = append(w.kinds, &lifeKind{declared.RecordType, *d})
@@ -200,8 +200,11 @@ func versionsOf(all []storedText, number string, tables ...record.Table) (texts 
 	return texts
 }
 
+// beatSlowly lengthens the interval of raft's heartbeats, which are most of the cost of simulated minutes.
+func beatSlowly(c *cluster.Config) { c.ElectionTimeout = 5 * time.Second }
+
 // collectGarbage lets enough time pass for all replaced versions and expired events to go.
-func (w *erasureRig) collectGarbage() { clustertest.Pause(w.t, 150*time.Second) }
+func (w *erasureRig) collectGarbage() { clustertest.Pause(w.t, 100*time.Second) }
 
 // restore takes a backup, and then replaces the rig's only node with one that is restored from an earlier one.
 func (w *erasureRig) restore(t *testing.T, location, backupID string) {

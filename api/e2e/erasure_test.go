@@ -128,7 +128,7 @@ func (w *erasureRig) checkAcceptsNothing(numbers ...*lifeNumber) {
 		if err != nil {
 			w.t.Error(err)
 		}
-		for _, kind := range api.Catalogue() {
+		for _, kind := range catalogue() {
 			for _, table := range kind.Tables() {
 				if kind.Retention.Erasure != service.ErasureDeletes {
 					continue
@@ -151,7 +151,7 @@ func (w *erasureRig) checkErased(s *spine, before []storedText, numbers ...*life
 	keepsNumber := map[record.Table]bool{
 		record.Demographics: true, record.IdentityNotes: true, record.IdentityOperations: true,
 	}
-	for _, kind := range api.Catalogue() {
+	for _, kind := range catalogue() {
 		for _, table := range kind.Tables() {
 			r := kind.Retention
 			keepsNumber[table] = r.Remains != "" && (keepsNumber[table] || r.Erasure == service.ErasureLeaves)

@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -33,6 +34,12 @@ func skipToTestDate(t testing.TB) {
 		clustertest.Pause(t, time.Until(testDate()))
 	}
 }
+
+// These results are shared, because each call constructs all services.
+var (
+	catalogue        = sync.OnceValue(api.Catalogue)
+	visibilityPolicy = sync.OnceValue(api.VisibilityPolicy)
+)
 
 // newEdge returns an edge that runs no tasks. Only config.Cluster is required.
 func newEdge(t testing.TB, config api.Config) *api.Edge {
@@ -92,6 +99,9 @@ func newSpine(t testing.TB) *spine {
 	skipToTestDate(t)
 	services := api.NewNode()
 	config := services.Configure(cluster.Config{NodeID: "n1", Dir: t.TempDir(), Shards: 3})
+	if _, isTest := t.(*testing.T); isTest {
+		config.MemTableBytes = 4 << 20 // each start allocates a file of this size
+	}
 	s := openSpine(t, services, clustertest.StartNode(t, config))
 	clustertest.Quiet(t, s.Node.Node)
 	return s

@@ -370,7 +370,7 @@ func followPatients(t *testing.T, rng *rand.Rand) {
 	// Many of the changes break a rule, and are rejected.
 	load := func(line string) { _ = s.loadLine(line) }
 	var history []string
-	for step := range 80 {
+	for step := range testenv.Size(40, 80) {
 		p, other, office := &patients[rng.IntN(len(patients))], patients[rng.IntN(len(patients))], spines[rng.IntN(3)].office
 		label, action := []string{"U", "U", "U", "R", "V"}[rng.IntN(5)], rng.IntN(40)
 		history = append(history, fmt.Sprint(action, " ", p.number, " ", other.number, " ", label))

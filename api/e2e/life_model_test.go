@@ -8,7 +8,6 @@ import (
 	"testing"
 	"unicode"
 
-	"vertebra/api"
 	"vertebra/api/framework/service"
 	"vertebra/cluster/clustertest"
 	"vertebra/lab/testenv"
@@ -27,7 +26,7 @@ func TestLifeEventsAgainstAModel(t *testing.T) {
 	}
 	var kinds []*lifeKind
 	drivers := lifeDrivers()
-	for _, declared := range api.Catalogue().Personal() {
+	for _, declared := range catalogue().Personal() {
 		driver, found := drivers[declared.Table]
 		if !found {
 			t.Fatalf("%s have no entry in lifeDrivers", declared.Description)

@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"vertebra/api"
 	"vertebra/api/fhir"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
@@ -218,7 +217,7 @@ func TestRequestsReadEveryNumberLinearizably(t *testing.T) {
 			}
 			handler.ServeHTTP(resp, req.WithContext(context.WithValue(req.Context(), onViewKey{}, onView)))
 		})
-		for _, declared := range api.Catalogue().Personal() {
+		for _, declared := range catalogue().Personal() {
 			if driver := lifeDrivers()[declared.Table]; driver.write != nil {
 				w.writeRecord(&lifeKind{declared.RecordType, driver}, merged)
 				driver.read(w, merged)

@@ -120,7 +120,7 @@ func newParityRig(t *testing.T) *parityRig {
 	r.grant(t, "app", writerCode, crisisPlan)
 	r.limit("all", "", "1000000/1d")
 	r.limit("each", "", "1000000/1d")
-	for _, declared := range api.Catalogue() {
+	for _, declared := range catalogue() {
 		if len(declared.Kinds) > 0 {
 			r.limit("service", declared.Service, "1000000/1d")
 			for _, rule := range declared.Policy {

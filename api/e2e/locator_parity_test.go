@@ -16,7 +16,6 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 	"google.golang.org/protobuf/types/descriptorpb"
 
-	"vertebra/api"
 	"vertebra/api/framework/access"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 )
@@ -78,7 +77,7 @@ func variantsOf(message protoreflect.MessageDescriptor) (names []string) {
 			names = append(names, string(kinds.Get(i).Name()))
 		}
 	case "PutPerson":
-		for _, declared := range api.Catalogue() {
+		for _, declared := range catalogue() {
 			for _, kind := range declared.Kinds {
 				if kind.Load != nil {
 					names = append(names, "PutPerson "+kind.Type)

@@ -127,13 +127,13 @@ func TestInventoryHasEachLastingPointerOnce(t *testing.T) {
 		first := spines[0]
 		first.grantPointers("user:clinician", crisisPlan)
 		first.pass(2 * time.Second)
-		const lasting = 300
+		const lasting = 150
 		for i := range lasting { // one patient has more than a page
-			first.expect(first.produce("PUT", "", planOf(nth(100+max(i, 30)), fmt.Sprint("lasting", i))), 201)
+			first.expect(first.produce("PUT", "", planOf(nth(100+max(i, 15)), fmt.Sprint("lasting", i))), 201)
 		}
 		var split placement.Split
 		pages := 0
-		listed := inventory("?_count=20", func() *spine {
+		listed := inventory("?_count=10", func() *spine {
 			pages++
 			switch pages {
 			case 3:

@@ -149,7 +149,7 @@ func (h *viewedHistory) check() {
 func TestTheRecordViewAgreesWithThePatientSummary(t *testing.T) {
 	t.Parallel()
 	compared := map[string]bool{}
-	for seed := range testenv.Size(12, 50) {
+	for seed := range testenv.Size(6, 50) {
 		h := &viewedHistory{prescriptionModel: newPrescriptionModel(t, uint64(seed), map[string]int{}),
 			numbers: []string{citizenNumber(1), citizenNumber(2), prescribed}, compared: compared}
 		h.story = append(h.story, fmt.Sprint("seed ", seed))

@@ -242,7 +242,7 @@ func (r *barsRig) underFaults(seed uint64, client func(i int)) {
 // it fail as they do when a leader is lost: before or after they are applied.
 func TestADeathEndsALongHistoryOfReferrals(t *testing.T) {
 	t.Parallel()
-	r, total := newBarsRig(t), testenv.Size(300, 600)
+	r, total := newBarsRig(t), testenv.Size(200, 600)
 	for i := range total {
 		refer := func(contact int) personaResponse {
 			start := testDate().Add(-time.Duration(contact) * time.Minute).Format(time.RFC3339)

@@ -11,7 +11,6 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"vertebra/api"
 	"vertebra/api/fhir"
 	"vertebra/api/framework/carry"
 	"vertebra/api/framework/service"
@@ -122,7 +121,7 @@ func (s registryRig) newIdentity() {
 	const text, note = "Lives with her aunt", `[{"text":"Lives with her aunt"}]`
 	from, to := citizenNumber(1), citizenNumber(2)
 	kind := func(table record.Table) carriedKind {
-		all := api.Catalogue()
+		all := catalogue()
 		i := slices.IndexFunc(all, func(t service.DeclaredType) bool { return t.Table == table })
 		return carriedKind{s.t, all[i].RecordType, s.env().Store, from, to, s.Now()}
 	}

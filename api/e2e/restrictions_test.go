@@ -136,7 +136,8 @@ func TestMergesKeepRestrictions(t *testing.T) {
 		}
 	}
 	steps, merged := slices.Sorted(maps.Keys(seeds)), 0
-	for chance := range uint64(1500) {
+	chances := testenv.Size(450, 1500)
+	for chance := range uint64(chances) {
 		random, over := rand.New(rand.NewPCG(chance, 2)), &apitest.Cluster{}
 		var began []string
 		var open []func() (error, bool)
@@ -179,7 +180,7 @@ func TestMergesKeepRestrictions(t *testing.T) {
 			}
 		}
 	}
-	if merged < 500 {
+	if merged < chances/3 {
 		t.Errorf("only %d merges came about", merged)
 	}
 }

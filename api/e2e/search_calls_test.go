@@ -30,12 +30,14 @@ func TestExactSearchOnNineNodesMakesTwoCalls(t *testing.T) {
 		home := spines[0].Table().ShardOf(record.Subject(winifred.number)).ID
 		const search = "/personal-demographics/FHIR/R4/Patient?family=Arkwright&gender=female&birthdate=eq1938-04-09"
 
-		for i, s := range spines {
+		for _, s := range spines {
 			clustertest.Until(t, "the cluster has its version", func() bool { return s.Supports(versions.Newest) })
 			// Until the node has leases, it also asks the leaders of other data centres.
 			s.ask("user:clinician", "GET", search, "")
-			clustertest.Pause(t, shard.LeaderTimeout)
+		}
+		clustertest.Pause(t, shard.LeaderTimeout)
 
+		for i, s := range spines {
 			id := trace.TraceID{byte(i + 1)}
 			parent := trace.NewSpanContext(trace.SpanContextConfig{
 				TraceID: id, SpanID: trace.SpanID{1}, TraceFlags: trace.FlagsSampled,

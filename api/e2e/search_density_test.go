@@ -13,6 +13,7 @@ import (
 	"vertebra/cluster/clustertest"
 	"vertebra/cluster/shard/candidates"
 	"vertebra/index"
+	"vertebra/lab/testenv"
 	"vertebra/storage/record"
 )
 
@@ -61,7 +62,8 @@ func TestDenseSearchesEqualAScan(t *testing.T) {
 			store(i)
 		}
 		matches, engineSearches := 0, s.Host().Index.Metrics().Searches
-		for range 150 {
+		rounds := testenv.Size(75, 150)
+		for range rounds {
 			store(rng.IntN(population))
 			d := draw(0)
 			values := url.Values{
@@ -87,7 +89,7 @@ func TestDenseSearchesEqualAScan(t *testing.T) {
 				}
 			}
 		}
-		if used := s.Host().Index.Metrics().Searches - engineSearches; matches < 500 || used > 0 {
+		if used := s.Host().Index.Metrics().Searches - engineSearches; matches < 10*rounds/3 || used > 0 {
 			t.Errorf("%d matches were found, and the search index was used %d times", matches, used)
 		}
 	})

@@ -13,7 +13,6 @@ import (
 
 	"github.com/google/uuid"
 
-	"vertebra/api"
 	"vertebra/api/fhir/schema"
 	"vertebra/api/fhir/validate"
 	"vertebra/api/framework/visibility"
@@ -104,17 +103,17 @@ func TestVisibility(t *testing.T) {
 // Otherwise two worlds could agree only because the test never saw the type.
 func checkCoverage(t *testing.T, shown map[visibility.Path]string) {
 	t.Helper()
-	if declared, stored := api.VisibilityPolicy().Types(), slices.Sorted(maps.Keys(secretFixtures)); !slices.Equal(declared, stored) {
+	if declared, stored := visibilityPolicy().Types(), slices.Sorted(maps.Keys(secretFixtures)); !slices.Equal(declared, stored) {
 		t.Errorf("the types with a visibility rule are %v, but secretFixtures has %v", declared, stored)
 	}
-	for _, resourceType := range api.VisibilityPolicy().Types() {
+	for _, resourceType := range visibilityPolicy().Types() {
 		named := `"resourceType":"` + resourceType + `"`
 		for path, evidence := range map[visibility.Path]string{
 			visibility.Read: "read " + resourceType + ";", visibility.RecordSearch: named, visibility.Export: named + `,"id"`,
 			visibility.WholeRecord:         `"resource":{` + named,
 			visibility.PseudonymisedExport: named, visibility.Recall: `"lot":"LOT` + resourceType + `"`,
 		} {
-			if api.VisibilityPolicy().Rule(resourceType).Unrestricted&path != 0 && !strings.Contains(shown[path], evidence) {
+			if visibilityPolicy().Rule(resourceType).Unrestricted&path != 0 && !strings.Contains(shown[path], evidence) {
 				t.Errorf("path %d never showed a %s", path, resourceType)
 			}
 		}
@@ -242,7 +241,7 @@ func (o *observation) readWholeRecords(callers ...string) {
 }
 
 func (o *observation) recallProducts(guesses []secret) {
-	for _, resourceType := range api.VisibilityPolicy().Types() {
+	for _, resourceType := range visibilityPolicy().Types() {
 		_, body := o.get("app:recall", recallPath+"?lot=LOT"+resourceType)
 		o.shown[visibility.Recall] += body
 	}
@@ -306,8 +305,8 @@ func (o *observation) exportIdentified(guesses []secret) {
 	o.export("app:bulk", "subset", "/$export?_elements=id")
 	filters := []string{"Patient?address-postalcode=" + valuesOf(guesses, "address-postalcode", "address-postcode"),
 		"Patient?general-practitioner=" + valuesOf(guesses, "general-practitioner")}
-	for _, resourceType := range api.VisibilityPolicy().Types() {
-		if api.VisibilityPolicy().Rule(resourceType).Unrestricted&visibility.Export != 0 {
+	for _, resourceType := range visibilityPolicy().Types() {
+		if visibilityPolicy().Rule(resourceType).Unrestricted&visibility.Export != 0 {
 			filters = append(filters, resourceType+"?_content="+valuesOf(slices.DeleteFunc(slices.Clone(guesses),
 				func(s secret) bool { return s.patient.security != "R" })))
 		}

@@ -222,7 +222,7 @@ func newSecretWorld(t *testing.T, s *spine, seed uint64, changed secretClass) *s
 	w.register()
 	for _, p := range secretPatients {
 		w.storePatient(p)
-		for _, resourceType := range api.VisibilityPolicy().Types() {
+		for _, resourceType := range visibilityPolicy().Types() {
 			if store := secretFixtures[resourceType]; store != nil {
 				store(w, p)
 			}

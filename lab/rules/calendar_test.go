@@ -16,6 +16,11 @@ var ownCalendar = regexp.MustCompile(`(` +
 	`|(\b[nN]ow(\(\))?|\.UTC\(\)|\.Local\(\))\.(Date|Year|Month|Day|Weekday)\(\)` +
 	`)$`)
 
+// calendarMethods has the methods that can derive a day. Printing every other call would take seconds.
+var calendarMethods = []string{
+	"AddDate", "YearDay", "ISOWeek", "LoadLocation", "Format", "Truncate", "Date", "Year", "Month", "Day", "Weekday",
+}
+
 // calendarRule makes services and patients' pages take days, ages and deadlines from api/fhir/calendar. Instants are in
 // UTC, whose day is the wrong one for an hour of every summer night.
 func calendarRule(t *tree) (violations []string) {
@@ -35,7 +40,10 @@ func calendarRule(t *tree) (violations []string) {
 				return true
 			}
 			method, ok := call.Fun.(*ast.SelectorExpr)
-			if ok && (method.Sel.Name == "AddDate" || ownCalendar.MatchString(types.ExprString(call))) {
+			if !ok || !slices.Contains(calendarMethods, method.Sel.Name) {
+				return true
+			}
+			if method.Sel.Name == "AddDate" || ownCalendar.MatchString(types.ExprString(call)) {
 				violations = append(violations, t.at(n)+" derives a day itself: use package calendar")
 			}
 			return true

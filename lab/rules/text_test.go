@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"path"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -12,6 +13,11 @@ import (
 // not match.
 var machinePattern = regexp.MustCompile(`(?m)(?:^|[\s"'(=` + "`" + `])(?:/(?:work|farm|root|home|Users)/[A-Za-z0-9._-]+)|` +
 	`\b(?:GO` + `PROXY|GO` + `SUMDB|GONO` + `SUMDB)\b|\b(?:registry|proxy|artifactory|nexus)\.[a-z0-9-]+\.(?:org|com|io|net|internal|local)\b`)
+
+// machineWords has a part of every match of machinePattern, which is too slow to try on each line.
+var machineWords = []string{
+	"work/", "farm/", "root/", "home/", "Users/", "PROXY", "SUMDB", "registry.", "proxy.", "artifactory.", "nexus.",
+}
 
 // smartCanonical starts the identifiers of SMART's FHIR extensions. It resembles a package registry, but is never fetched.
 const smartCanonical = "http://fhir-registry.smarthealthit.org/StructureDefinition/"
@@ -22,6 +28,9 @@ func machineRule(t *tree) (violations []string) {
 			continue
 		}
 		for n, line := range strings.Split(t.files[name], "\n") {
+			if !slices.ContainsFunc(machineWords, func(word string) bool { return strings.Contains(line, word) }) {
+				continue
+			}
 			line = strings.ReplaceAll(line, smartCanonical, "")
 			if found := machinePattern.FindString(line); found != "" {
 				violations = append(violations, fmt.Sprintf("%s:%d: %q is machine-specific", name, n+1, strings.TrimSpace(found)))

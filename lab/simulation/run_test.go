@@ -21,12 +21,13 @@ import (
 	"vertebra/api"
 	"vertebra/cluster"
 	"vertebra/cluster/base"
+	"vertebra/lab/testenv"
 )
 
 var (
 	firstSeed = flag.Uint64("seed", 0, "the first seed; 0 is 1, and in a campaign one that follows from the time")
 	seeds     = flag.Int("seeds", 2, "how many seeds TestFaults simulates")
-	lasting   = flag.Duration("for", 0, "how long things go wrong in a run, in simulated time; 0 is two minutes, and in a campaign twenty")
+	lasting   = flag.Duration("for", 0, "how long things go wrong in a run, in simulated time; 0 is a minute, two with long tests, and twenty in a campaign")
 	storms    = flag.Bool("storms", false, "faults follow each other without quiet times")
 	quiet     = flag.Duration("calm", 0, "the longest time between two storms of faults; by default a seed draws 4, 10 or 15 minutes")
 	splits    = flag.Bool("splits", false, "shards are split right before every third fault, and merged before as many")
@@ -70,7 +71,8 @@ func TestFaults(t *testing.T) {
 		plans = append(plans, readJSON[plan](t, *planFile))
 	}
 	for i := 0; i < *seeds && *planFile == ""; i++ {
-		plans = append(plans, drawPlan(max(*firstSeed, 1)+uint64(i), cmp.Or(*lasting, 2*time.Minute), *storms))
+		lasts := cmp.Or(*lasting, testenv.Size(time.Minute, 2*time.Minute))
+		plans = append(plans, drawPlan(max(*firstSeed, 1)+uint64(i), lasts, *storms))
 	}
 	if *out != "" && len(plans) > 1 {
 		t.Fatal("-out is for one run: add -seeds 1")

@@ -243,7 +243,7 @@ func (s *modelShard) patch(t *testing.T, rng *rand.Rand, number string) modelRow
 // Loads of files with arbitrary columns, their repeats and PATCHes interleave. The patients are those of the model, a
 // subscriber keeps in step, and an import of the same files gives the patients that the loads alone give.
 func TestLoadsAreThreeWayMerges(t *testing.T) {
-	for seed := range uint64(testenv.Size(2, 12)) {
+	for seed := range uint64(testenv.Size(1, 12)) {
 		rng, model, first := rand.New(rand.NewPCG(seed, 0)), map[string]*modelPatient{}, map[string][]modelRow{}
 		var numbers []string
 		for i := range 30 {

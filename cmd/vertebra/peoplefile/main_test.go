@@ -6,4 +6,7 @@ import (
 	"vertebra/lab/testenv"
 )
 
-func TestMain(m *testing.M) { testenv.Suite{M: m}.Run() }
+func TestMain(m *testing.M) {
+	testenv.LimitRapidChecks()
+	testenv.Suite{M: m}.Run()
+}
