@@ -60,7 +60,8 @@ type containers struct {
 
 // create makes the certificates, starts the nodes and publishes their ports.
 func (c *containers) create() {
-	c.run(slices.Concat([]string{"run", "--rm", "--network", "none"}, c.services["certs"].arguments())...)
+	makeCerts := append(c.services["certs"].arguments(), "--prescribers") // the spine day prescribes
+	c.run(slices.Concat([]string{"run", "--rm", "--network", "none"}, makeCerts)...)
 	network := newLocalNetworks(c.t, 1)
 	var hosts []string
 	c.received = map[string]*atomic.Int64{}
