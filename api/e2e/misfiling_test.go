@@ -74,6 +74,23 @@ func resultFor(d details) string {
 	return labDocument(d.number, uuid.NewString(), edits...)
 }
 
+// orderFor returns a prescription order whose Patient has the given details.
+func orderFor(t *testing.T, d details, id string) string {
+	body := strings.NewReplacer("E725A8-A83008-E4287S", id, prescribed, d.number).
+		Replace(prescriptionMessage(t, "order.json"))
+	at := fmt.Sprintf("entry.%d.resource.", slices.IndexFunc(gjson.Get(body, "entry").Array(), func(e gjson.Result) bool {
+		return e.Get("resource.resourceType").Str == "Patient"
+	}))
+	return withJSON(body, at+"name.0.family", strconv.Quote(d.family), at+"name.0.given", `["`+d.given+`"]`,
+		at+"birthDate", strconv.Quote(d.birth))
+}
+
+// doseFor returns a vaccination whose Patient has the given details.
+func doseFor(t *testing.T, d details) string {
+	return dose(t, d.number, uuid.NewString(), "contained.0.name.0.family", strconv.Quote(d.family),
+		"contained.0.name.0.given", `["`+d.given+`"]`, "contained.0.birthDate", strconv.Quote(d.birth))
+}
+
 func TestARecordWithAnotherPersonsNumberIsRejected(t *testing.T) {
 	t.Parallel()
 	r := newProductionRig(t)
@@ -84,18 +101,9 @@ func TestARecordWithAnotherPersonsNumberIsRejected(t *testing.T) {
 	serial := 0
 	order := func(d details) string {
 		serial++
-		body := strings.NewReplacer("E725A8-A83008-E4287S", prescriptionID(serial), prescribed, d.number).
-			Replace(prescriptionMessage(t, "order.json"))
-		at := fmt.Sprintf("entry.%d.resource.", slices.IndexFunc(gjson.Get(body, "entry").Array(), func(e gjson.Result) bool {
-			return e.Get("resource.resourceType").Str == "Patient"
-		}))
-		return withJSON(body, at+"name.0.family", strconv.Quote(d.family), at+"name.0.given", `["`+d.given+`"]`,
-			at+"birthDate", strconv.Quote(d.birth))
+		return orderFor(t, d, prescriptionID(serial))
 	}
-	vaccination := func(d details) string {
-		return dose(t, d.number, uuid.NewString(), "contained.0.name.0.family", strconv.Quote(d.family),
-			"contained.0.name.0.given", `["`+d.given+`"]`, "contained.0.birthDate", strconv.Quote(d.birth))
-	}
+	vaccination := func(d details) string { return doseFor(t, d) }
 	for _, kind := range []struct {
 		persona, path string
 		body          func(details) string

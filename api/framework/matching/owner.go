@@ -8,6 +8,8 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
+	"vertebra/storage/record"
 )
 
 // IsOwner reports whether details that were sent with an NHS number may describe its owner. Loads, results, orders,
@@ -83,6 +85,23 @@ type Ownership struct {
 	Secret bool
 }
 
+// maxGuesses is how many records about other people a sender may send under one very restricted number. After that, all
+// of its records with details are withheld, so that no reader can see which guess was right.
+const maxGuesses = 10
+
+// Withholds reports whether an accepted record must be kept out of a very restricted patient's record. guesses is the
+// key of an empty record that counts the sender's wrong guesses, and Withholds adds this one.
+func (o Ownership) Withholds(tx *txn.Tx, guesses record.Key) bool {
+	if !o.Secret {
+		return false
+	}
+	if o.Another {
+		tx.Put(record.Write{Key: guesses})
+		return true
+	}
+	return tx.Version(guesses) >= maxGuesses
+}
+
 // Compare compares a Patient, which may be nil, with the owner of the NHS number n. An unknown number passes, because
 // the record must not be lost.
 func (c OwnerCheck) Compare(ctx context.Context, n fhir.Number, patient *fhir.Value) (Ownership, error) {
@@ -127,11 +146,16 @@ func (c OwnerCheck) Respond(o Ownership, subject string) (warning string, err er
 // OtherPersonWarning is the sandbox's member of validate.WarningHeader for another person's details.
 const OtherPersonWarning = `other-person="Patient"`
 
-// Check combines Compare and Respond for a record that is stored unless it is rejected.
-func (c OwnerCheck) Check(ctx context.Context, n fhir.Number, patient *fhir.Value) (warning string, err error) {
-	o, err := c.Compare(ctx, n, patient)
+// Check combines Compare and Respond. The sandbox files every record, so there the Ownership is zero.
+func (c OwnerCheck) Check(ctx context.Context, n fhir.Number,
+	patient *fhir.Value) (o Ownership, warning string, err error) {
+	o, err = c.Compare(ctx, n, patient)
 	if err != nil {
-		return "", err
+		return Ownership{}, "", err
 	}
-	return c.Respond(o, "The Patient")
+	warning, err = c.Respond(o, "The Patient")
+	if c.Env.Sandbox {
+		return Ownership{}, warning, err
+	}
+	return o, warning, err
 }

@@ -14,7 +14,7 @@ func ExportSpec() service.ExportSpec {
 		Resources: func(_ record.Reader, rec record.Record) ([]service.Resource, error) {
 			s, err := decode(rec)
 			one := service.Resource{Type: "Immunization", ID: s.id(), Kind: s.vaccine, Parties: s.parties()}
-			if err == nil && !s.deleted {
+			if err == nil && s.isFiled() {
 				one.Body, err = s.exported()
 			}
 			return []service.Resource{one}, err

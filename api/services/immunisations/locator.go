@@ -43,10 +43,10 @@ func (s *server) recordKind() service.RecordKind {
 			if err != nil {
 				return fhir.Response{}, err
 			}
-			if _, err := s.checkOwner(ctx, d); err != nil {
+			ch := &change{server: s, call: c, person: record.Subject(d.subject()), loads: true}
+			if ch.withholds, _, err = s.checkOwner(ctx, d); err != nil {
 				return fhir.Response{}, err
 			}
-			ch := &change{server: s, call: c, person: record.Subject(d.subject()), loads: true}
 			resp, err := ch.put(ctx, d, nil)
 			if taken := (duplicate{}); errors.As(err, &taken) && d.person != "" { // it may be under a merged number
 				if ch.numbers, err = s.env.Store.Within(0).Numbers(ctx, d.person); err == nil {

@@ -33,8 +33,9 @@ func (s *server) onPublish(ctx context.Context, c service.Call, message service.
 	sent, _ := fhir.ParseDateTime(resource.Get("meta").Get("lastUpdated").Str())
 	status := resource.Get("status").Str()
 	withdraws := message.Withdraws || status == "not-done" || status == "entered-in-error"
+	withhold := false
 	if !withdraws { // subscribers would misfile the dose too, so the message is not forwarded either
-		if warning, err = s.checkOwner(ctx, draft{resource: resource, person: message.Person}); err != nil {
+		if withhold, warning, err = s.checkOwner(ctx, draft{resource: resource, person: message.Person}); err != nil {
 			return "", err
 		}
 	}
@@ -66,6 +67,7 @@ func (s *server) onPublish(ctx context.Context, c service.Call, message service.
 			return fhirvalidate.NotStored("the vaccination is incomplete or invalid"), nil
 		}
 		if err == nil {
+			ch.withholds = withhold
 			err = ch.putPublished(ctx, d, sent.Time, replaces)
 		}
 	}

@@ -17,13 +17,14 @@ import (
 	"vertebra/storage/record"
 )
 
-// carryVaccinations copies the vaccinations that are not deleted, without a signal. A copy keeps its supplier and lot.
+// carryVaccinations copies the vaccinations in the patient's record, without a signal. A copy keeps its supplier and
+// lot.
 func carryVaccinations(ctx context.Context, store service.Store, c *carry.Carrier, from fhir.Number) error {
 	to := record.Subject(c.To)
 	return service.UpdateEach(ctx, store, record.Subject(from), record.Immunisations, to,
 		func(_ record.Reader, rec record.Record) (txn.Func, error) {
 			next, err := decode(rec)
-			if err != nil || next.deleted {
+			if err != nil || !next.isFiled() {
 				return nil, err
 			}
 			resource, err := rest.Decode(rec.Body)

@@ -71,5 +71,5 @@ func (s *server) searchPages(ctx context.Context, c service.Call, q query, sent 
 // matches reports whether a search by patient finds a vaccination.
 func (q query) matches(one vaccination) bool {
 	day := one.day().String()
-	return !one.deleted && q.wants(one.vaccine) && day >= q.from && (q.to == "" || day <= q.to)
+	return one.isFiled() && q.wants(one.vaccine) && day >= q.from && (q.to == "" || day <= q.to)
 }

@@ -16,10 +16,11 @@ import (
 const attributesFormat = 1
 
 // The second byte of the stored attributes is one of these, or 0. Release 0.10 knows only stateDeleted, and replaces
-// stateLoaded with 0 when it writes a record.
+// the others with 0 when it writes a record.
 const (
-	stateDeleted = 1
-	stateLoaded  = 2
+	stateDeleted  = 1
+	stateLoaded   = 2
+	stateWithheld = 3
 )
 
 // vaccination is a stored vaccination. Its fields come from the record's attributes, so that a search parses only the bodies
@@ -32,6 +33,9 @@ type vaccination struct {
 	deleted bool
 	// loaded means that a load wrote the newest version.
 	loaded bool
+	// withheld means that the newest version came with a very restricted patient's NHS number and another person's
+	// details. It is in no list of the patient's vaccinations, even after the restriction has ended.
+	withheld bool
 	// attempt matches the identifier's alias while the record is current.
 	attempt alias.Attempt
 	// identifier is the ID of that alias.
@@ -56,6 +60,9 @@ func idName(id string) alias.Name { return alias.Name{Kind: "immunization", ID: 
 func (s vaccination) id() string { return s.record.Key.Rest }
 
 func (s vaccination) current() bool { return s.record.Version != 0 && !s.deleted }
+
+// isFiled reports whether the vaccination is part of the patient's record.
+func (s vaccination) isFiled() bool { return !s.deleted && !s.withheld }
 
 // changedByClient reports whether anything but a load has corrected or deleted the record since it was created.
 func (s vaccination) changedByClient() bool {
@@ -89,6 +96,8 @@ func (s vaccination) attributes() []byte {
 	switch {
 	case s.deleted:
 		b[1] = stateDeleted
+	case s.withheld:
+		b[1] = stateWithheld
 	case s.loaded:
 		b[1] = stateLoaded
 	}
@@ -115,6 +124,7 @@ func decode(rec record.Record) (vaccination, error) {
 	format := c.Byte()
 	state := c.Byte()
 	s := vaccination{record: rec, deleted: state == stateDeleted, loaded: state == stateLoaded}
+	s.withheld = state == stateWithheld
 	copy(s.attempt[:], c.Take(len(s.attempt)))
 	s.version = c.Uvarint()
 	s.identifier, s.vaccine, s.occurrence, s.supplier = string(c.Bytes()), string(c.Bytes()), string(c.Bytes()), string(c.Bytes())

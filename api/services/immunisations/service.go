@@ -124,14 +124,17 @@ func (s *server) validated(ctx context.Context, resource *fhir.Value) (draft, er
 	return validate(resource, types, s.env.Now())
 }
 
-// checkOwner rejects a draft whose Patient is not the owner of its NHS number, or returns the sandbox's warning.
-func (s *server) checkOwner(ctx context.Context, d draft) (warning string, err error) {
+// checkOwner rejects a draft whose Patient is not the owner of its NHS number, or returns the sandbox's warning. If that
+// owner is very restricted, it reports that the draft must be withheld instead. The guesses need no limit, because no
+// read shows such a patient's vaccinations.
+func (s *server) checkOwner(ctx context.Context, d draft) (withhold bool, warning string, err error) {
 	for _, contained := range d.resource.Get("contained").List() {
 		if contained.Get("resourceType").Str() == "Patient" {
-			return matching.OwnerCheck{Env: s.env, Index: s.index}.Check(ctx, d.person, contained)
+			ownership, warning, err := matching.OwnerCheck{Env: s.env, Index: s.index}.Check(ctx, d.person, contained)
+			return ownership.Another, warning, err
 		}
 	}
-	return "", nil
+	return false, "", nil
 }
 
 // CreateImmunization implements vertebrav1.ImmunisationsServer.
@@ -160,7 +163,8 @@ func (s *server) CreateImmunization(ctx context.Context, r *vertebrav1.CreateImm
 		if err != nil {
 			return fhir.Response{}, err
 		}
-		warning, err := s.checkOwner(ctx, d)
+		var warning string
+		ch.withholds, warning, err = s.checkOwner(ctx, d)
 		if err != nil {
 			return fhir.Response{}, err
 		}
@@ -229,7 +233,7 @@ func (s *server) UpdateImmunization(ctx context.Context, r *vertebrav1.UpdateImm
 		}
 		var warning string
 		resp, err := s.changeRecord(ctx, c, id, body, func(ch *change) (_ fhir.Response, err error) {
-			if warning, err = s.checkOwner(ctx, d); err != nil {
+			if ch.withholds, warning, err = s.checkOwner(ctx, d); err != nil {
 				return fhir.Response{}, err
 			}
 			ch.restores = ch.holder.Restrictions != nil

@@ -45,6 +45,8 @@ type change struct {
 	move move
 	// restores is set for a PUT, whose body may come from a redacted read.
 	restores bool
+	// withholds is set if the draft must stay out of the patient's record; see vaccination.withheld.
+	withholds bool
 	// loads is set for a line of a load, which may be older than a client's change.
 	loads bool
 	// If set, published is the meta.lastUpdated of the message that the change stores, and withdrawers lists the
@@ -115,7 +117,7 @@ func (ch *change) write(tx *txn.Tx, old vaccination, d *draft, status int) error
 		return newIssue(422, "business-rule", "Invalid value - the line would undo a change by a clinical system")
 	}
 	next, action := old, "DELETE"
-	next.loaded = ch.loads
+	next.loaded, next.withheld = ch.loads, ch.withholds
 	next.deleted, next.supplier, next.move = d == nil, ch.call.Caller().Application, ch.move
 	if d != nil {
 		if err := ch.rejectWithdrawn(tx, ch.person, *d); err != nil {

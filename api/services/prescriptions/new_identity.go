@@ -38,7 +38,9 @@ func (k Copier) Carry(ctx context.Context, store service.Store, c *carry.Carrier
 			if err != nil {
 				return err
 			}
-			originals = append(originals, p)
+			if !p.IsWithheld() {
+				originals = append(originals, p)
+			}
 		}
 		return nil
 	})

@@ -42,6 +42,9 @@ func order(tx *txn.Tx, o *Order, version uint64, now time.Time) (Result, error) 
 	}
 	p := o.prescription()
 	d := p.begin(EventOrder, o.Message, o.By, 0, now)
+	if o.Ownership.Secret && o.Ownership.Withholds(tx, o.guessesKey()) {
+		d.change.Reason = reasonWithheld
+	}
 	if found {
 		p.version, p.Changes = held.version, held.Changes
 		// The early cancellations refer to items by their indexes in the placeholder.

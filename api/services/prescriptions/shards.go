@@ -280,12 +280,15 @@ func (s Service) View(ctx context.Context, id ID, stated record.Subject, look fu
 	})
 }
 
-// ForPatient calls do for each visible prescription under an NHS number.
+// ForPatient calls do for each prescription under an NHS number that is neither deleted nor withheld.
 func (s Service) ForPatient(ctx context.Context, person record.Subject, do func(record.Reader, *Prescription) error) error {
 	return s.Shards.View(prefetch.With(ctx, trackerHint), person, func(r record.Reader) error {
 		for one, err := range All(r, person) {
 			if err != nil {
 				return err
+			}
+			if one.IsWithheld() {
+				continue
 			}
 			one.CatchUp(s.Shards.Now())
 			if err := do(r, one); err != nil {

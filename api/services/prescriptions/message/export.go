@@ -63,6 +63,9 @@ func RecordPart(operation string, now func() time.Time) service.RecordPart {
 
 // resourcesAt returns the resources of a prescription at a past time, or at present if the time is zero.
 func resourcesAt(r record.Reader, p *prescriptions.Prescription, at time.Time) ([]service.Resource, error) {
+	if p.IsWithheld() {
+		return nil, nil
+	}
 	body, err := p.OrderBody(r)
 	if err != nil {
 		return nil, err

@@ -118,7 +118,7 @@ func addNewest(views []message.PatientView, r record.Reader, patient record.Subj
 			return nil, err
 		}
 		p.CatchUp(now)
-		if message.ShownToPatient(p) {
+		if message.ShownToPatient(p) && !p.IsWithheld() {
 			at, _ := slices.BinarySearchFunc(views, p, func(v message.PatientView, p *prescriptions.Prescription) int {
 				return cmp.Or(p.Written.Compare(v.Written), p.Changes[0].At.Compare(v.Changes[0].At))
 			})

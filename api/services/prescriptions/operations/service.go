@@ -14,6 +14,7 @@ import (
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/directory"
 	"vertebra/api/framework/matching"
+	"vertebra/api/framework/sender"
 	"vertebra/api/framework/service"
 	"vertebra/api/proto/vertebra/v1"
 	"vertebra/api/services/prescriptions"
@@ -119,7 +120,7 @@ func (s *server) ProcessMessage(ctx context.Context, r *vertebrav1.ProcessMessag
 			var arrived arrival
 			if err == nil {
 				arrived, err = s.checkArrival(ctx, b)
-				order.Rejection = arrived.rejection
+				order.Rejection, order.Ownership, order.Sender = arrived.rejection, arrived.ownership, sender.Of(p.Caller())
 			}
 			if err == nil {
 				result, err = p.orderRules(order.Person).Order(ctx, &order, p.request())

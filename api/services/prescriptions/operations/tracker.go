@@ -167,11 +167,15 @@ func (s *server) sections() []service.Section {
 		}
 		return people.ViewFunc(c.View).WithView(r, n).Each(ctx, n, func(r record.Reader, holder people.Holder) error {
 			for one, err := range prescriptions.Retained(r, record.Subject(holder.Number)) {
-				shown := message.TrackedPrescription{Prescription: one}
-				if err == nil {
-					one.CatchUp(s.env.Now())
-					shown.Order, err = one.OrderBody(r)
+				if err != nil {
+					return err
 				}
+				if one.IsWithheld() {
+					continue
+				}
+				one.CatchUp(s.env.Now())
+				shown := message.TrackedPrescription{Prescription: one}
+				shown.Order, err = one.OrderBody(r)
 				if err == nil {
 					shown.Notifications, err = one.NotificationBodies(r, 0)
 				}

@@ -1,0 +1,114 @@
+package e2e
+
+import (
+	"fmt"
+	"net/http/httptest"
+	"path"
+	"strings"
+	"testing"
+
+	"github.com/google/uuid"
+	"github.com/tidwall/gjson"
+
+	"vertebra/api/fhir/validate"
+	"vertebra/api/framework/access"
+)
+
+// get reads from the production server as a persona.
+func (r *productionRig) get(persona, path string) *httptest.ResponseRecorder {
+	r.tokens[access.TokenID(persona)], _ = access.PersonaCaller(persona)
+	return sendTo(r.production, "GET", path, nil, "Authorization", "Bearer "+persona,
+		"X-Request-ID", uuid.NewString(), "X-Correlation-ID", uuid.NewString())
+}
+
+// expectListed checks that each list has the text hers, and lacks the text his. A list is a persona and a path.
+func (r *productionRig) expectListed(lists [][2]string, hers, his string) {
+	r.t.Helper()
+	for _, list := range lists {
+		resp := r.get(list[0], list[1])
+		if body := resp.Body.String(); !strings.Contains(body, hers) || strings.Contains(body, his) {
+			r.t.Errorf("%s must have %s and not %s: %d %.600s", list[1], hers, his, resp.Code, body)
+		}
+	}
+}
+
+// observable describes what a sender learns from the response to a record.
+func observable(resp *httptest.ResponseRecorder) string {
+	return fmt.Sprint(resp.Code, resp.Header().Get("ETag"), resp.Header().Get(validate.WarningHeader), resp.Body.Len())
+}
+
+func TestAnotherPersonsOrderStaysOutOfAVeryRestrictedRecord(t *testing.T) {
+	t.Parallel()
+	r := newProductionRig(t)
+	r.put(t, winifred.line("V", "", ""))
+	serial := 0
+	order := func(d details) (id, observed string) {
+		serial++
+		id = prescriptionID(serial)
+		resp := r.post(r.production, "user:prescriber", eps+"/$process-message", orderFor(t, d, id))
+		if resp.Code != 200 {
+			t.Fatalf("order %d: %d %.300s", serial, resp.Code, resp.Body)
+		}
+		return id, observable(resp)
+	}
+	boy := winifred.with("given", "Thomas", "birth", "2016-09-30")
+	hers, right := order(winifred)
+	his, wrong := order(boy)
+	if right != wrong {
+		t.Errorf("her own order gives %q, and another's %q", right, wrong)
+	}
+	if found := r.get("user:dispenser", eps+"/Task?identifier="+his); !strings.Contains(found.Body.String(), his) {
+		t.Errorf("the pharmacy cannot track his order: %d %.300s", found.Code, found.Body)
+	}
+	everything := recordPath + winifred.number + "/$everything"
+	tracker := [2]string{"user:dispenser", eps + "/Task?patient:identifier=" + winifred.number}
+	expectOnlyHers := func(other string) {
+		t.Helper()
+		r.expectListed([][2]string{tracker}, hers, other)
+		// Her whole record has no IDs of prescriptions.
+		if resp := r.get("user:clinician", everything); gjson.Get(resp.Body.String(), "total").Int() != 3 {
+			t.Errorf("her record must have the Patient and the two items of one order: %.300s", resp.Body)
+		}
+	}
+	expectOnlyHers(his)
+	for range 9 {
+		order(boy)
+	}
+	guessed, _ := order(winifred)
+	expectOnlyHers(guessed)
+
+	r.put(t, winifred.plain())
+	later, _ := order(winifred)
+	r.expectListed([][2]string{
+		tracker,
+		{"user:clinician", everything},
+		{"user:clinician", recordSearchPath + winifred.number + "?_content=amoxicillin"},
+		{"patient-access:" + winifred.number, "/prescriptions-for-patients/Bundle"},
+	}, later, his)
+}
+
+func TestAnotherPersonsDoseStaysOutOfAVeryRestrictedRecord(t *testing.T) {
+	t.Parallel()
+	r := newProductionRig(t)
+	r.put(t, winifred.line("V", "", ""))
+	vaccinate := func(d details) (id, observed string) {
+		resp := r.post(r.production, "app:imms", imms, doseFor(t, d))
+		id = path.Base(resp.Header().Get("Location"))
+		return id, fmt.Sprint(observable(resp), r.get("app:imms", imms+"/"+id).Code)
+	}
+	hers, right := vaccinate(winifred)
+	his, wrong := vaccinate(winifred.with("given", "Thomas", "birth", "2016-09-30"))
+	if right != wrong {
+		t.Errorf("her own dose gives %q, and another's %q", right, wrong)
+	}
+
+	r.put(t, winifred.plain())
+	r.expectListed([][2]string{
+		{"app:imms", byPerson + winifred.number},
+		{"app:imms", byPerson + winifred.number + "&_count=5"},
+		{"user:clinician", recordPath + winifred.number + "/$everything"},
+	}, hers, his)
+	if resp := r.get("app:imms", imms+"/"+his); resp.Code != 200 {
+		t.Errorf("the supplier cannot read his dose in order to delete it: %d", resp.Code)
+	}
+}
