@@ -14,18 +14,17 @@ import (
 // Two of waysBack: one compares the restored data with a newer moment, and the other reads the archive's record.
 const byComparison, byRecord = "a restore with a newer backup", "a recovery"
 
-// mailboxOfAuthority returns the stored mailbox of a local authority, or "".
-func (w *erasureRig) mailboxOfAuthority(code string) (mailbox string) {
-	key := record.Key{Subject: events.AuthoritySubject, Table: record.Systems, Rest: "authority/" + code}
+// storedSetting returns the body of a record, or "".
+func (w *erasureRig) storedSetting(key record.Key) (body string) {
 	err := w.store.View(w.t.Context(), key.Subject, func(r record.Reader) error {
 		rec, _, err := r.Get(key)
-		mailbox = string(rec.Body)
+		body = string(rec.Body)
 		return err
 	})
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	return mailbox
+	return body
 }
 
 func TestARestoreRevivesNoLinkMailboxOrPointer(t *testing.T) {
@@ -44,6 +43,12 @@ func TestARestoreRevivesNoLinkMailboxOrPointer(t *testing.T) {
 			setMailbox := func(council, mailbox string) {
 				w.expect(w.admin("POST", "events/system", "council", council, "mailbox", mailbox), 200)
 			}
+			const moved, stayed = "200000000901", "200000000902"
+			setOwner := func(asid, ods string) {
+				w.expect(w.admin("POST", "events/system", "asid", asid, "ods", ods), 200)
+			}
+			setOwner(moved, "A83008")
+			setOwner(stayed, "A83008")
 			baby, other, dead, adopted := w.newPatient(), w.newPatient(), w.newPatient(), w.newPatient()
 			point(adopted)
 			w.relate(baby.number, "mother", namingPatient(nth(1)))
@@ -55,6 +60,7 @@ func TestARestoreRevivesNoLinkMailboxOrPointer(t *testing.T) {
 
 			w.expect(w.office("unlink", numberArg("patient", baby.number), numberArg("other-patient", nth(2))), 200)
 			setMailbox("X27", lifeMailbox)
+			setOwner(moved, "B86016")
 			remove(misfiled)
 			supersede(baby, outdated)
 			supersede(other, supersede(other, older))
@@ -66,8 +72,14 @@ func TestARestoreRevivesNoLinkMailboxOrPointer(t *testing.T) {
 
 			w.expectRelated(baby.number, "mother")
 			for council, want := range map[string]string{"X27": "", "X28": "CLINIC"} {
-				if got := w.mailboxOfAuthority(council); got != want {
+				key := record.Key{Subject: events.AuthoritySubject, Table: record.Systems, Rest: "authority/" + council}
+				if got := w.storedSetting(key); got != want {
 					t.Errorf("the mailbox of %s is %q, want %q", council, got, want)
+				}
+			}
+			for asid, want := range map[string]string{moved: "", stayed: "A83008"} {
+				if got := w.storedSetting(events.SystemKey(asid)); got != want {
+					t.Errorf("the owner of %s is %q, want %q", asid, got, want)
 				}
 			}
 			found := w.body(w.pointers(baby.number)) + w.body(w.pointers(other.number)) + w.body(w.pointers(dead.number))

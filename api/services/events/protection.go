@@ -206,10 +206,12 @@ func forgetDeletions(tx *txn.Tx, rec record.Record) error {
 	return nil
 }
 
-// reapplyAuthority is the service.Protection of a local authority's mailbox. One that was replaced is removed, so the
-// notices wait as dead letters until an operator sets the current one. The table's other records are left alone.
-func reapplyAuthority(tx *txn.Tx, later record.Record) error {
-	if later.Key.Subject != AuthoritySubject || later.Version == 0 { // only a successor can lack an authority
+// reapplyRegistration is the service.Protection of a local authority's mailbox and of a system's owner. One that was
+// replaced is removed, so that the former one gets nothing until an operator sets the current one. The table's other
+// records are left alone.
+func reapplyRegistration(tx *txn.Tx, later record.Record) error {
+	isRegistration := later.Key.Subject == AuthoritySubject || strings.HasPrefix(string(later.Key.Subject), systemPrefix)
+	if !isRegistration || later.Version == 0 { // only a successor can lack one
 		return nil
 	}
 	restored, found, err := tx.Get(later.Key)

@@ -38,7 +38,7 @@ func RecordTypes() []service.RecordType {
 	}, {
 		Internal: "the settings of event delivery", Retention: service.KeptAsConfiguration(),
 		Table: record.Systems, Auxiliary: []record.Table{record.EventStages, record.Areas},
-		Reapply: reapplyAuthority, Reapplied: "replaced mailboxes of local authorities",
+		Reapply: reapplyRegistration, Reapplied: "replaced mailboxes of local authorities, and owners of systems",
 	},
 		service.InternalTables("large events, and the queues of webhooks",
 			record.EventParts, record.Hooks, record.HookQueues).Kept(service.Retention{

@@ -9,9 +9,12 @@ import (
 
 // Operators register the organisation of each system (ASID), and the mailbox of each local authority.
 
+// systemPrefix precedes an ASID in its subject.
+const systemPrefix = record.ControlPrefix + "system/"
+
 // SystemKey returns the key of an ASID's registration.
 func SystemKey(asid string) record.Key {
-	return record.Key{Subject: record.Subject(record.ControlPrefix + "system/" + asid), Table: record.Systems}
+	return record.Key{Subject: record.Subject(systemPrefix + asid), Table: record.Systems}
 }
 
 // authorityRest precedes a local authority's code in its key.
