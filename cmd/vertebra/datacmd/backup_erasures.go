@@ -41,13 +41,28 @@ func findErasures(
 
 const uncheckedWarning = "WARNING: could not check for erased people:"
 
-// findSuccessors returns the clusters that took over from a point in time, or none with a warning.
-func findSuccessors(ctx context.Context, out io.Writer, a *archive.Archive, m archive.Moment) *recovery.LaterChanges {
+// findSuccessors returns the clusters that took over from a point in time. If no retry could read them, it returns none
+// with a warning.
+func findSuccessors(
+	ctx context.Context, out io.Writer, a *archive.Archive, m archive.Moment,
+) (*recovery.LaterChanges, error) {
 	later, err := recovery.FindLater(ctx, a, m, false, nil, time.Time{})
-	if err != nil {
-		return withoutSuccessors(out, err)
+	if objstore.IsUnreadable(err) {
+		return withoutSuccessors(out, err), nil
 	}
-	return later
+	return later, err
+}
+
+// findErasures is the function of that name for a restore. It fails if another attempt may find more, unless the
+// restore is exact.
+func (r *restoreOptions) findErasures(
+	ctx context.Context, later *recovery.LaterChanges,
+) (backup.RestoredErasures, error) {
+	found := findErasures(ctx, r.Stdout, r.Archive, r.Moment, later)
+	if found.Unreachable != nil && !r.exactly {
+		return found, fmt.Errorf("cannot read the later erasures (--exactly restores without them): %w", found.Unreachable)
+	}
+	return found, nil
 }
 
 // withoutSuccessors warns that the search for successors has failed, and returns none.

@@ -47,9 +47,16 @@ func personAsOfCommand(p *cli.Program) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			erasures := findErasures(ctx, p.Stderr, a, m, findSuccessors(ctx, p.Stderr, a, m)).Erasures
+			later, err := findSuccessors(ctx, p.Stderr, a, m)
+			if err != nil {
+				return err
+			}
+			erased := findErasures(ctx, p.Stderr, a, m, later)
+			if erased.Unreachable != nil {
+				return fmt.Errorf("cannot check whether the person has been erased: %w", erased.Unreachable)
+			}
 			names := func(e record.Erasure) bool { return slices.Contains(e.Subjects, string(number)) }
-			if slices.ContainsFunc(erasures, names) {
+			if slices.ContainsFunc(erased.Erasures, names) {
 				return errors.New("the person has been erased")
 			}
 			keys, err := sealed.OpenKeyring(ctx, ephemeralKey{}) // so that files left by a crash are unreadable

@@ -269,7 +269,10 @@ func (r *restoreOptions) whole(ctx context.Context) error {
 		fmt.Fprintf(r.Stdout, "every node must read the same: pass --until %s to all of them\n", archive.Stamp(r.Until()))
 	}
 	r.Drop, r.Set = api.AfterRestore()
-	found := findErasures(ctx, r.Stdout, r.Archive, m, later)
+	found, err := r.findErasures(ctx, later)
+	if err != nil {
+		return err
+	}
 	if len(found.Erasures) > 0 {
 		fmt.Fprintf(r.Stdout, "erasures to apply again before any client is served: %d\n", len(found.Erasures))
 	}
@@ -403,7 +406,10 @@ func (r *restoreOptions) oneShard(ctx context.Context) (err error) {
 	}
 	m := r.Moment
 	fmt.Fprintf(r.Stdout, "shard %d as it was at %s, from backup %s\n", r.shard, archive.Stamp(m.Cut.Time), m.Backup.ID)
-	found := findErasures(ctx, r.Stdout, r.Archive, m, &recovery.LaterChanges{})
+	found, err := r.findErasures(ctx, &recovery.LaterChanges{})
+	if err != nil {
+		return err
+	}
 	protections, err := r.findShardProtections(ctx)
 	if err != nil {
 		return fmt.Errorf("cannot read the later protections (--exactly restores without them): %w", err)

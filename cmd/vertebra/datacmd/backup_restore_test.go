@@ -2,6 +2,7 @@ package datacmd
 
 import (
 	"encoding/base64"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -9,6 +10,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"vertebra/api"
+	"vertebra/cluster/backup"
+	"vertebra/cluster/clustertest"
+	"vertebra/cluster/recovery"
 	"vertebra/cmd/vertebra/cli"
 	"vertebra/cmd/vertebra/cmdtest"
 	"vertebra/cmd/vertebra/loadcmd"
@@ -61,4 +65,36 @@ func TestRestoreAnImport(t *testing.T) {
 			t.Errorf("%s: status %d, output %q; want %d and %q", c.flags, status, out, c.status, c.want)
 		}
 	}
+}
+
+func TestARestoreNeedsItsErasures(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		n, location := clustertest.StartPopulated(t, 1), t.TempDir()
+		clustertest.TakeBackup(t, n, backup.Job{Archive: location})
+		clustertest.CloseNode(t, n)
+		stopped, err := recovery.Inspect(n.Config().Dir, nil)
+		clustertest.NoError(t, err)
+		// A folder that is a link to itself cannot be listed, while the rest of the archive can.
+		folder := filepath.Join(location, stopped.Cluster, "erasures")
+		clustertest.NoError(t, os.Symlink(folder, folder))
+
+		whole := []string{location, "--node-id", "n1", "--dc", "a", "--data", filepath.Join(t.TempDir(), "n1")}
+		for _, args := range [][]string{whole, {location, "--shard", "1", "--data", n.Config().Dir}} {
+			status, out := runCommand(t, restoreCommand, args...)
+			if status != cli.ExitFailed || !strings.Contains(out, "cannot read the later erasures") {
+				t.Errorf("%q: status %d, output %q", args, status, out)
+			}
+		}
+		status, out := runCommand(t, restoreCommand, append(whole, "--exactly")...)
+		if status != 0 || !strings.Contains(out, uncheckedWarning) {
+			t.Errorf("with --exactly: status %d, output %q", status, out)
+		}
+		readPerson := func(p *cli.Program) *cobra.Command {
+			p.Stdin = strings.NewReader("9990000018\n")
+			return personAsOfCommand(p)
+		}
+		if _, out := runCommand(t, readPerson, location); !strings.Contains(out, "cannot check whether") {
+			t.Errorf("backup person: output %q", out)
+		}
+	})
 }
