@@ -320,10 +320,10 @@ func newRulesRig(t *testing.T) *strictRig {
 func TestRulesEveryModeAndScope(t *testing.T) {
 	t.Parallel()
 	r := newRulesRig(t)
-	tried := map[string]bool{}
+	tried, rules := map[string]bool{}, api.Rules()
 	for _, s := range samples() {
 		tried[s.table+"/"+s.operation] = true
-		line := api.Rules()[s.table].Rule(s.operation)
+		line := rules[s.table].Rule(s.operation)
 		for mode, letter := range letters {
 			may := strings.Contains(s.who, letter)
 			if may && line.Verdict(mode) == access.Denied {
@@ -362,7 +362,7 @@ func TestRulesEveryModeAndScope(t *testing.T) {
 			}
 		}
 	}
-	for service, table := range api.Rules() {
+	for service, table := range rules {
 		for _, line := range table {
 			if name := service + "/" + line.Operation; line.NoTokenReason == "" && service != "locator" && !tried[name] {
 				t.Errorf("%s is not tried", name)
