@@ -345,9 +345,13 @@ func (l *loader) handleResponse(resp *vertebrav1.StreamResponse) error {
 
 // verdictOfLine classifies a line's error. An error with a retry delay is always retryable.
 func verdictOfLine(failure *vertebrav1.Error, l *line) verdict {
-	v := verdictOf(codes.Code(failure.GetCode()))
 	if failure.GetRetryAfter() != nil {
 		return tryAgain
+	}
+	code := codes.Code(failure.GetCode())
+	v := verdictOf(code)
+	if code == codes.Aborted { // contention has a retry delay, so this conflict may last, as that of an ID in use does
+		v = tryFewMore
 	}
 	if v != tryFewMore {
 		return v

@@ -36,6 +36,9 @@ func reasonOf(failure *vertebrav1.Error) string {
 	if found := limitPattern.FindStringSubmatch(diagnostics); found != nil {
 		return "the line has " + fhir.ExceededLimit(&fhir.SyntaxError{Reason: found[1]}).String()
 	}
+	if strings.HasSuffix(diagnostics, "of the person whose NHS number it has") {
+		return "the details are not those of the NHS number's owner"
+	}
 	reason := gjson.GetBytes(outcome, "issue.0.details.coding.0.code").String()
 	if reason == "" {
 		reason = codes.Code(failure.GetCode()).String()
