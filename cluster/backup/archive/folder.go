@@ -142,7 +142,11 @@ func (f *folder) Get(ctx context.Context, name string) ([]byte, error) {
 func (f *folder) List(ctx context.Context, dir, after string) ([]objstore.Item, error) {
 	return interruptibly(ctx, f, func() (items []objstore.Item, _ error) {
 		entries, err := os.ReadDir(f.path(dir))
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		// A link to nowhere stands for a volume that is not mounted, and not for an empty folder.
+		if errors.Is(err, fs.ErrNotExist) && !isLink(f.path(dir)) {
+			return nil, nil
+		}
+		if err != nil {
 			return nil, err
 		}
 		for _, entry := range entries {
@@ -160,6 +164,12 @@ func (f *folder) List(ctx context.Context, dir, after string) ([]objstore.Item, 
 		}
 		return items, nil
 	})
+}
+
+// isLink reports whether a path names a symbolic link.
+func isLink(path string) bool {
+	info, err := os.Lstat(path)
+	return err == nil && info.Mode()&fs.ModeSymlink != 0
 }
 
 // Remove implements Store. It also removes the emptied directory of a chain or journal. Directories that are used

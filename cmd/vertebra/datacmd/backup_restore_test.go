@@ -74,9 +74,8 @@ func TestARestoreNeedsItsErasures(t *testing.T) {
 		clustertest.CloseNode(t, n)
 		stopped, err := recovery.Inspect(n.Config().Dir, nil)
 		clustertest.NoError(t, err)
-		// A folder that is a link to itself cannot be listed, while the rest of the archive can.
-		folder := filepath.Join(location, stopped.Cluster, "erasures")
-		clustertest.NoError(t, os.Symlink(folder, folder))
+		unmounted := filepath.Join(t.TempDir(), "unmounted")
+		clustertest.NoError(t, os.Symlink(unmounted, filepath.Join(location, stopped.Cluster, "erasures")))
 
 		whole := []string{location, "--node-id", "n1", "--dc", "a", "--data", filepath.Join(t.TempDir(), "n1")}
 		for _, args := range [][]string{whole, {location, "--shard", "1", "--data", n.Config().Dir}} {
