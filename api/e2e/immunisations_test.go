@@ -397,7 +397,8 @@ func TestALoadKeepsChangedVaccinations(t *testing.T) {
 	r := newImmsRig(t)
 	client := vertebrav1.NewLocatorClient(r.dial(t))
 	ctx := metadata.AppendToOutgoingContext(t.Context(), "authorization", "Bearer user:clinician")
-	withLot := func(value, lot string) string { return dose(t, self, value, "lotNumber", strconv.Quote(lot)) }
+	number := self
+	withLot := func(value, lot string) string { return dose(t, number, value, "lotNumber", strconv.Quote(lot)) }
 	load := func(value, lot string, want codes.Code) {
 		t.Helper()
 		put := &vertebrav1.WriteRequest_PutPerson{PutPerson: &vertebrav1.PutPerson{Json: []byte(withLot(value, lot))}}
@@ -423,6 +424,14 @@ func TestALoadKeepsChangedVaccinations(t *testing.T) {
 	r.call("app:imms", "DELETE", imms+"/"+find("b").get(id), "").is(204)
 	load("b", "L1", codes.InvalidArgument)
 	find("b").is(200, "total", "0")
+
+	// After a merge, the source's next file has the surviving number.
+	r.loadPerson(strings.Replace(patientWithLocation(someone, "U", "Quincey"), `"versionId":"1",`, "", 1))
+	r.loadPerson(mergedInto(details{self, "Quincey", "Ann", "female", "1984-03-02", "LS1 6AE"}, someone))
+	number = someone
+	load("b", "L1", codes.InvalidArgument)
+	find("b").is(200, "total", "0")
+	load("c", "L1", codes.OK)
 }
 
 func TestImmunisationsInTheLocator(t *testing.T) {

@@ -35,23 +35,20 @@ type productionPersonas struct{ access.Sandbox }
 type productionRig struct {
 	*rig
 	t                   *testing.T
+	productionEdge      *api.Edge
 	production, sandbox http.Handler
 }
 
 func newProductionRig(t *testing.T) *productionRig {
 	r := &productionRig{rig: newRig(t, edge.Limits{}), t: t}
 	var drawn atomic.Int64
-	handler := func(who access.Authenticator) http.Handler {
+	open := func(who access.Authenticator) *api.Edge {
 		numbers := func() (fhir.Number, error) { return fhir.Number(nth(1000 + int(drawn.Add(1)))), nil }
-		config := api.Config{Cluster: r.cluster, Access: who, Random: rand.Reader, Numbers: numbers}
-		h, err := newEdge(t, config).Handler()
-		if err != nil {
-			t.Fatal(err)
-		}
-		return h
+		return newEdge(t, api.Config{Cluster: r.cluster, Access: who, Random: rand.Reader, Numbers: numbers})
 	}
 	personas := access.Sandbox{Tokens: r.tokens}
-	r.production, r.sandbox = handler(productionPersonas{personas}), handler(personas)
+	r.productionEdge = open(productionPersonas{personas})
+	r.production, r.sandbox = handlerOf(t, r.productionEdge), handlerOf(t, open(personas))
 	return r
 }
 

@@ -4,14 +4,19 @@ import (
 	"fmt"
 	"net/http/httptest"
 	"path"
+	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/google/uuid"
 	"github.com/tidwall/gjson"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
 
 	"vertebra/api/fhir/validate"
 	"vertebra/api/framework/access"
+	vertebrav1 "vertebra/api/proto/vertebra/v1"
 )
 
 // get reads from the production server as a persona.
@@ -111,4 +116,47 @@ func TestAnotherPersonsDoseStaysOutOfAVeryRestrictedRecord(t *testing.T) {
 	if resp := r.get("app:imms", imms+"/"+his); resp.Code != 200 {
 		t.Errorf("the supplier cannot read his dose in order to delete it: %d", resp.Code)
 	}
+	for _, persona := range []string{"patient-access:" + winifred.number, "user:clinician"} {
+		if own, other := r.get(persona, imms+"/"+hers), r.get(persona, imms+"/"+his); own.Code != 200 || other.Code != 404 {
+			t.Errorf("%s gets %d for her dose and %d for his", persona, own.Code, other.Code)
+		}
+	}
+}
+
+// loadLine loads a line through the production server.
+func (r *productionRig) loadLine(line string) codes.Code {
+	const loader = "user:clinician"
+	r.tokens[access.TokenID(loader)], _ = access.PersonaCaller(loader)
+	ctx := metadata.AppendToOutgoingContext(r.t.Context(), "authorization", "Bearer "+loader)
+	put := &vertebrav1.WriteRequest_PutPerson{PutPerson: &vertebrav1.PutPerson{Json: []byte(line)}}
+	_, err := vertebrav1.NewLocatorClient(r.dial(r.t)).Write(ctx, &vertebrav1.WriteRequest{Write: put})
+	return status.Code(err)
+}
+
+func TestAWithheldLineReplacesNoDoseAndConfirmsNoGuess(t *testing.T) {
+	t.Parallel()
+	r := newProductionRig(t)
+	r.edge = r.productionEdge
+	load := func(d details, lot string) {
+		t.Helper()
+		line := withJSON(doseFor(t, d), "identifier.0.value", `"one"`, "lotNumber", strconv.Quote(lot))
+		if code := r.loadLine(line); code != codes.OK {
+			t.Errorf("lot %s: %v", lot, code)
+		}
+	}
+	lists := [][2]string{
+		{"app:imms", byPerson + winifred.number},
+		{"app:imms", byPerson + winifred.number + "&_count=5"},
+		{"app:imms", bySupplier + "one"},
+		{"user:clinician", recordPath + winifred.number + "/$everything"},
+	}
+	r.put(t, winifred.line("V", "", ""))
+	load(winifred, "HERS")
+	for _, lot := range []string{"HIS1", "HIS2", "HIS3"} {
+		load(winifred.with("given", "Thomas", "birth", "2016-09-30"), lot)
+	}
+	r.put(t, winifred.plain())
+	r.expectListed(lists, "HERS", "HIS")
+	load(winifred, "CORRECTED")
+	r.expectListed(lists, "CORRECTED", "HERS")
 }

@@ -11,10 +11,10 @@ import (
 // ExportSpec declares that exports have vaccinations. A resource's Kind is its vaccine type.
 func ExportSpec() service.ExportSpec {
 	return service.ExportSpec{Table: record.Immunisations, Types: []string{"Immunization"},
-		Resources: func(_ record.Reader, rec record.Record) ([]service.Resource, error) {
-			s, err := decode(rec)
+		Resources: func(r record.Reader, rec record.Record) ([]service.Resource, error) {
+			s, err := decodeFiled(r, rec)
 			one := service.Resource{Type: "Immunization", ID: s.id(), Kind: s.vaccine, Parties: s.parties()}
-			if err == nil && s.isFiled() {
+			if err == nil && !s.deleted {
 				one.Body, err = s.exported()
 			}
 			return []service.Resource{one}, err

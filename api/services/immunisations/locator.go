@@ -2,7 +2,6 @@ package immunisations
 
 import (
 	"context"
-	"errors"
 
 	"github.com/tidwall/gjson"
 
@@ -47,15 +46,39 @@ func (s *server) recordKind() service.RecordKind {
 			if ch.withholds, _, err = s.checkOwner(ctx, d); err != nil {
 				return fhir.Response{}, err
 			}
-			resp, err := ch.put(ctx, d, nil)
-			if taken := (duplicate{}); errors.As(err, &taken) && d.person != "" { // it may be under a merged number
-				if ch.numbers, err = s.env.Store.Within(0).Numbers(ctx, d.person); err == nil {
-					return ch.put(ctx, d, nil)
-				}
+			if err := ch.findNumbers(ctx, d); err != nil {
+				return fhir.Response{}, err
 			}
-			return resp, err
+			return ch.put(ctx, d, nil)
 		}}, err
 	}
 	return service.RecordKind{Kind: vertebrav1.Kind_KIND_IMMUNISATIONS, Operation: "SearchImmunizations", Read: read,
 		Rule: immunizationRule, Type: "Immunization", Load: load, LoadOperation: "CreateImmunization"}
+}
+
+// findNumbers sets the NHS numbers under which a loaded line may have its record. It rejects the line if a client has
+// deleted the record under another of them.
+func (ch *change) findNumbers(ctx context.Context, d draft) error {
+	if d.person == "" {
+		return nil
+	}
+	return ch.env.Store.Within(0).Each(ctx, d.person, func(r record.Reader, holder people.Holder) error {
+		ch.numbers = append(ch.numbers, holder.Number)
+		if holder.Number == d.person {
+			return nil // the transaction checks this one
+		}
+		old, err := loadByIdentifier(r, record.Subject(holder.Number), identifierOf(d.resource).name())
+		if err != nil {
+			return err
+		}
+		if old.deleted {
+			return undoesClientsChange()
+		}
+		return nil
+	})
+}
+
+// undoesClientsChange returns the error for a line that is older than its record. The loader prints its text in full.
+func undoesClientsChange() error {
+	return newIssue(422, "business-rule", "Invalid value - the line would undo a change by a clinical system")
 }

@@ -22,12 +22,12 @@ import (
 func carryVaccinations(ctx context.Context, store service.Store, c *carry.Carrier, from fhir.Number) error {
 	to := record.Subject(c.To)
 	return service.UpdateEach(ctx, store, record.Subject(from), record.Immunisations, to,
-		func(_ record.Reader, rec record.Record) (txn.Func, error) {
-			next, err := decode(rec)
-			if err != nil || !next.isFiled() {
+		func(r record.Reader, rec record.Record) (txn.Func, error) {
+			next, err := decodeFiled(r, rec)
+			if err != nil || next.deleted {
 				return nil, err
 			}
-			resource, err := rest.Decode(rec.Body)
+			resource, err := rest.Decode(next.record.Body)
 			if err != nil {
 				return nil, err
 			}

@@ -36,7 +36,7 @@ func (s *server) searchPages(ctx context.Context, c service.Call, q query, sent 
 			if err != nil {
 				return err
 			}
-			one, err := decode(rec)
+			one, err := decodeFiled(r, rec)
 			if err != nil {
 				return err
 			}
@@ -45,8 +45,8 @@ func (s *server) searchPages(ctx context.Context, c service.Call, q query, sent 
 			}
 			q.total++
 			if position := paging.NewestFirst(one.occurred()) + one.id(); w.Wants(position) {
-				one.record.Body = bytes.Clone(rec.Body) // it outlives the view
-				w.Add(position, len(rec.Body), one)
+				one.record.Body = bytes.Clone(one.record.Body) // it outlives the view
+				w.Add(position, len(one.record.Body), one)
 			}
 		}
 		return nil
@@ -71,5 +71,5 @@ func (s *server) searchPages(ctx context.Context, c service.Call, q query, sent 
 // matches reports whether a search by patient finds a vaccination.
 func (q query) matches(one vaccination) bool {
 	day := one.day().String()
-	return one.isFiled() && q.wants(one.vaccine) && day >= q.from && (q.to == "" || day <= q.to)
+	return !one.deleted && q.wants(one.vaccine) && day >= q.from && (q.to == "" || day <= q.to)
 }

@@ -41,6 +41,10 @@ func (s *server) readOne(ctx context.Context, c service.Call, name alias.Name, l
 	look := func(r record.Reader, holder people.Holder) (err error) {
 		if holder.Number == n {
 			found, err = read(r, record.Subject(n))
+			isSupplier := c.Caller().Application == found.supplier && c.Caller().Patient == ""
+			if err == nil && !isSupplier {
+				found, err = found.filed(r)
+			}
 			found.record.Body = bytes.Clone(found.record.Body) // it outlives the view
 		}
 		return err

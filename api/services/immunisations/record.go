@@ -15,12 +15,12 @@ import (
 // attributesFormat is the first byte of the stored attributes.
 const attributesFormat = 1
 
-// The second byte of the stored attributes is one of these, or 0. Release 0.10 knows only stateDeleted, and replaces
-// the others with 0 when it writes a record.
+// The second byte of the stored attributes is stateDeleted alone, or a combination of the others. Release 0.10 knows only
+// stateDeleted, and replaces the others with 0 when it writes a record.
 const (
 	stateDeleted  = 1
 	stateLoaded   = 2
-	stateWithheld = 3
+	stateWithheld = 4
 )
 
 // vaccination is a stored vaccination. Its fields come from the record's attributes, so that a search parses only the bodies
@@ -34,7 +34,7 @@ type vaccination struct {
 	// loaded means that a load wrote the newest version.
 	loaded bool
 	// withheld means that the newest version came with a very restricted patient's NHS number and another person's
-	// details. It is in no list of the patient's vaccinations, even after the restriction has ended.
+	// details. Even after the restriction has ended, only its supplier sees that version; see filed.
 	withheld bool
 	// attempt matches the identifier's alias while the record is current.
 	attempt alias.Attempt
@@ -61,8 +61,38 @@ func (s vaccination) id() string { return s.record.Key.Rest }
 
 func (s vaccination) current() bool { return s.record.Version != 0 && !s.deleted }
 
-// isFiled reports whether the vaccination is part of the patient's record.
-func (s vaccination) isFiled() bool { return !s.deleted && !s.withheld }
+// filed returns the vaccination as the patient's record has it, which is its newest version that is not withheld. If
+// there is none, the result counts as deleted.
+func (s vaccination) filed(r record.Reader) (vaccination, error) {
+	if !s.withheld {
+		return s, nil
+	}
+	for rec, err := range r.History(s.record.Key) {
+		if err != nil {
+			return vaccination{}, err
+		}
+		earlier, err := decode(rec)
+		if err != nil {
+			return vaccination{}, err
+		}
+		if !earlier.withheld {
+			earlier.record.Key, earlier.record.Body = s.record.Key, bytes.Clone(rec.Body) // they outlive the iterator
+			earlier.record.Attributes = nil
+			return earlier, nil
+		}
+	}
+	s.deleted = true
+	return s, nil
+}
+
+// decodeFiled combines decode and filed.
+func decodeFiled(r record.Reader, rec record.Record) (vaccination, error) {
+	s, err := decode(rec)
+	if err != nil {
+		return vaccination{}, err
+	}
+	return s.filed(r)
+}
 
 // changedByClient reports whether anything but a load has corrected or deleted the record since it was created.
 func (s vaccination) changedByClient() bool {
@@ -93,13 +123,14 @@ func (s vaccination) resource() (*fhir.Value, error) {
 
 func (s vaccination) attributes() []byte {
 	b := []byte{attributesFormat, 0}
-	switch {
-	case s.deleted:
+	if s.loaded {
+		b[1] |= stateLoaded
+	}
+	if s.withheld {
+		b[1] |= stateWithheld
+	}
+	if s.deleted {
 		b[1] = stateDeleted
-	case s.withheld:
-		b[1] = stateWithheld
-	case s.loaded:
-		b[1] = stateLoaded
 	}
 	b = binary.AppendUvarint(append(b, s.attempt[:]...), s.version)
 	for _, text := range [...]string{s.identifier, s.vaccine, s.occurrence, s.supplier} {
@@ -123,8 +154,8 @@ func decode(rec record.Record) (vaccination, error) {
 	c := record.Decoder{Rest: rec.Attributes}
 	format := c.Byte()
 	state := c.Byte()
-	s := vaccination{record: rec, deleted: state == stateDeleted, loaded: state == stateLoaded}
-	s.withheld = state == stateWithheld
+	s := vaccination{record: rec, deleted: state == stateDeleted, loaded: state&stateLoaded != 0}
+	s.withheld = state&stateWithheld != 0
 	copy(s.attempt[:], c.Take(len(s.attempt)))
 	s.version = c.Uvarint()
 	s.identifier, s.vaccine, s.occurrence, s.supplier = string(c.Bytes()), string(c.Bytes()), string(c.Bytes()), string(c.Bytes())

@@ -100,15 +100,15 @@ func (s *server) searchPerson(ctx context.Context, c service.Call, in people.Vie
 			if err != nil || full() {
 				return err
 			}
-			one, err := decode(rec)
+			one, err := decodeFiled(r, rec)
 			if err != nil {
 				return err
 			}
 			if !q.matches(one) {
 				continue
 			}
-			one.record.Body = bytes.Clone(rec.Body) // it outlives the view
-			found, size = append(found, one), size+len(rec.Body)
+			one.record.Body = bytes.Clone(one.record.Body) // it outlives the view
+			found, size = append(found, one), size+len(one.record.Body)
 		}
 		return nil
 	})

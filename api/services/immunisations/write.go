@@ -113,8 +113,7 @@ func (ch *change) renumbered(d draft) draft {
 // write stores the version that follows old. If d is nil, it marks the record as deleted.
 func (ch *change) write(tx *txn.Tx, old vaccination, d *draft, status int) error {
 	if ch.loads && old.changedByClient() {
-		// The loader prints a text of this form in full.
-		return newIssue(422, "business-rule", "Invalid value - the line would undo a change by a clinical system")
+		return undoesClientsChange()
 	}
 	next, action := old, "DELETE"
 	next.loaded, next.withheld = ch.loads, ch.withholds
