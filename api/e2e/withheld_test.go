@@ -50,7 +50,8 @@ func TestAnotherPersonsOrderStaysOutOfAVeryRestrictedRecord(t *testing.T) {
 	order := func(d details) (id, observed string) {
 		serial++
 		id = prescriptionID(serial)
-		resp := r.post(r.production, "user:prescriber", eps+"/$process-message", orderFor(t, d, id))
+		prescriber := fmt.Sprint("user:prescriber:A8300", 8+serial%2) // one application serves two practices
+		resp := r.post(r.production, prescriber, eps+"/$process-message", orderFor(t, d, id))
 		if resp.Code != 200 {
 			t.Fatalf("order %d: %d %.300s", serial, resp.Code, resp.Body)
 		}

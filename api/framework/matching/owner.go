@@ -85,12 +85,13 @@ type Ownership struct {
 	Secret bool
 }
 
-// maxGuesses is how many records about other people a sender may send under one very restricted number. After that, all
-// of its records with details are withheld, so that no reader can see which guess was right.
+// maxGuesses is how many records about other people an application may send under one very restricted number. After
+// that, all of its records with details are withheld, so that no reader can see which guess was right. A limit for each
+// organisation would not do, because an application chooses the organisation of each request.
 const maxGuesses = 10
 
 // Withholds reports whether an accepted record must be kept out of a very restricted patient's record. guesses is the
-// key of an empty record that counts the sender's wrong guesses, and Withholds adds this one.
+// key of an empty record that counts the application's wrong guesses, and Withholds adds this one.
 func (o Ownership) Withholds(tx *txn.Tx, guesses record.Key) bool {
 	if !o.Secret {
 		return false

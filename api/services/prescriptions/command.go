@@ -64,9 +64,9 @@ type Order struct {
 	SignatureFails bool
 	// If set, Rejection is the error for a new order. A retry still succeeds, because its order can be dispensed.
 	Rejection error
-	// Ownership reports whether the order describes the owner of Person. Sender is the caller, as sender.Of names it.
-	Ownership matching.Ownership
-	Sender    string
+	// Ownership reports whether the order describes the owner of Person. Application has sent the order.
+	Ownership   matching.Ownership
+	Application string
 	// Body is the message as it was sent.
 	Body []byte
 	// If set, Same reports whether a stored order has the same content as this one.

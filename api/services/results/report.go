@@ -93,7 +93,8 @@ func (s *server) ReportResult(ctx context.Context, r *vertebrav1.CreateResourceR
 		}
 		request := c.Request().ID(op.Body.Data)
 		resp, err := ordering.Run(ctx, s.env, c, request, func(ch *ordering.Change) (fhir.Response, error) {
-			return s.report(ctx, c, &upload{document: d, change: ch, lineage: lineage, ownership: ownership}, request)
+			u := &upload{document: d, change: ch, lineage: lineage, ownership: ownership, application: c.Caller().Application}
+			return s.report(ctx, c, u, request)
 		})
 		return validate.Warn(resp, warning), err
 	})

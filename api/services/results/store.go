@@ -35,6 +35,8 @@ type upload struct {
 	lineage sender.Lineage
 	// ownership says whether the document describes the owner of its NHS number.
 	ownership matching.Ownership
+	// application has sent the document.
+	application string
 	// matches holds those that place found.
 	matches []*match
 	// legacySenders holds the senders of the legacy results that place examined, by the key of their current document.

@@ -10,7 +10,7 @@ import "vertebra/api/framework/txn"
 // withholds reports whether the document must be kept out of the patient's record, and counts it if it is a wrong
 // guess.
 func (u *upload) withholds(tx *txn.Tx) bool {
-	return u.ownership.Withholds(tx, results.Key(tx.Subject(), "#?"+u.lineage.Own))
+	return u.ownership.Withholds(tx, results.Key(tx.Subject(), "#?"+u.application))
 }
 
 // setWithheld prepares a result for its next version.

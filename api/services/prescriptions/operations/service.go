@@ -14,7 +14,6 @@ import (
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/directory"
 	"vertebra/api/framework/matching"
-	"vertebra/api/framework/sender"
 	"vertebra/api/framework/service"
 	"vertebra/api/proto/vertebra/v1"
 	"vertebra/api/services/prescriptions"
@@ -120,7 +119,8 @@ func (s *server) ProcessMessage(ctx context.Context, r *vertebrav1.ProcessMessag
 			var arrived arrival
 			if err == nil {
 				arrived, err = s.checkArrival(ctx, b)
-				order.Rejection, order.Ownership, order.Sender = arrived.rejection, arrived.ownership, sender.Of(p.Caller())
+				order.Rejection, order.Ownership = arrived.rejection, arrived.ownership
+				order.Application = p.Caller().Application
 			}
 			if err == nil {
 				result, err = p.orderRules(order.Person).Order(ctx, &order, p.request())
