@@ -27,7 +27,7 @@ import (
 var (
 	firstSeed = flag.Uint64("seed", 0, "the first seed; 0 is 1, and in a campaign one that follows from the time")
 	seeds     = flag.Int("seeds", 2, "how many seeds TestFaults simulates")
-	lasting   = flag.Duration("for", 0, "how long things go wrong in a run, in simulated time; 0 is a minute, two with long tests, and twenty in a campaign")
+	lasting   = flag.Duration("for", 0, "simulated time of a run's faults (default 1m, 2m with long tests, 20m in a campaign)")
 	storms    = flag.Bool("storms", false, "faults follow each other without quiet times")
 	quiet     = flag.Duration("calm", 0, "the longest time between two storms of faults; by default a seed draws 4, 10 or 15 minutes")
 	splits    = flag.Bool("splits", false, "shards are split right before every third fault, and merged before as many")

@@ -15,8 +15,8 @@ import (
 // attributesFormat is the first byte of the stored attributes.
 const attributesFormat = 1
 
-// The second byte of the stored attributes is stateDeleted alone, or a combination of the others. Release 0.10 knows only
-// stateDeleted, and replaces the others with 0 when it writes a record.
+// The second byte of the stored attributes is stateDeleted alone, or a combination of the others. Release 0.10 knows
+// only stateDeleted, and replaces the others with 0 when it writes a record.
 const (
 	stateDeleted  = 1
 	stateLoaded   = 2

@@ -124,9 +124,9 @@ func (s *server) validated(ctx context.Context, resource *fhir.Value) (draft, er
 	return validate(resource, types, s.env.Now())
 }
 
-// checkOwner rejects a draft whose Patient is not the owner of its NHS number, or returns the sandbox's warning. If that
-// owner is very restricted, it reports that the draft must be withheld instead. The guesses need no limit, because no
-// read shows such a patient's vaccinations.
+// checkOwner rejects a draft whose Patient is not the owner of its NHS number, or returns the sandbox's warning. If
+// that owner is very restricted, it reports that the draft must be withheld instead. The guesses need no limit, because
+// no read shows such a patient's vaccinations.
 func (s *server) checkOwner(ctx context.Context, d draft) (withhold bool, warning string, err error) {
 	for _, contained := range d.resource.Get("contained").List() {
 		if contained.Get("resourceType").Str() == "Patient" {

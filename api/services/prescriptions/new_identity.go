@@ -30,8 +30,8 @@ type Copier struct {
 	RewriteMessage func(*carry.Carrier, *fhir.Value, ID)
 }
 
-// Carry implements service.LifeEvents.Carry. Placeholders stay behind, because their orders can no longer arrive, and so
-// do withheld orders, which are not the patient's.
+// Carry implements service.LifeEvents.Carry. Placeholders stay behind, because their orders can no longer arrive, and
+// so do withheld orders, which are not the patient's.
 func (k Copier) Carry(ctx context.Context, store service.Store, c *carry.Carrier, from fhir.Number) error {
 	var originals []*Prescription
 	err := store.View(ctx, record.Subject(from), func(r record.Reader) error {

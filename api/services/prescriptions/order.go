@@ -42,7 +42,7 @@ func order(tx *txn.Tx, o *Order, version uint64, now time.Time) (Result, error) 
 	}
 	p := o.prescription()
 	d := p.begin(EventOrder, o.Message, o.By, 0, now)
-	if o.Ownership.Secret && o.Ownership.Withholds(tx, o.guessesKey()) {
+	if o.Ownership.Secret && o.Ownership.Withholds(tx, o.guessesKey()) { // most orders are spared the key's digest
 		d.change.Reason = reasonWithheld
 	}
 	if found {

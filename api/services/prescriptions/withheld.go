@@ -22,8 +22,8 @@ func (p *Prescription) IsWithheld() bool {
 	})
 }
 
-// guessesKey returns the key under which the application's wrong guesses are counted. It is longer than a prescription's
-// key, as that of every document is.
+// guessesKey returns the key under which the application's wrong guesses are counted. It is longer than a
+// prescription's key, as that of every document is.
 func (o *Order) guessesKey() record.Key {
 	digest := sha256.Sum256([]byte(o.Application))
 	return record.Key{Subject: o.Person, Table: record.PrescriptionDocuments, Rest: "#?" + hex.EncodeToString(digest[:16])}
