@@ -93,11 +93,11 @@ func (s *Shard) applySome(entries []Entry) (results [][]record.Result, err error
 		s.scratch = a.applyScratch
 	}()
 	if a.indexed {
-		a.batch = s.db.NewIndexedBatch()
+		a.batch = pebbleOf(s.db).NewIndexedBatch()
 		a.reader = a.batch
 	} else {
-		a.batch = s.db.NewBatch()
-		a.reader = s.db
+		a.batch = pebbleOf(s.db).NewBatch()
+		a.reader = pebbleOf(s.db)
 	}
 	defer func() { err = errors.Join(err, a.closeIterator(), a.batch.Close()) }()
 	if s.heads.at != a.next.index {

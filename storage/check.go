@@ -109,7 +109,7 @@ func (s *Store) Check(o CheckOptions) (report CheckReport, err error) {
 	}
 	var state *pebble.EventuallyFileOnlySnapshot // an installation would remove keys from an ordinary snapshot
 	err = s.betweenInstallations(func() error {
-		state = s.state.NewEventuallyFileOnlySnapshot([]pebble.KeyRange{allKeys().keyRange()})
+		state = pebbleOf(s.state).NewEventuallyFileOnlySnapshot([]pebble.KeyRange{allKeys().keyRange()})
 		return nil
 	})
 	if err != nil {

@@ -5,8 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"vertebra/storage/record"
 )
 
@@ -66,7 +64,7 @@ func (c *checker) ordered(space byte, value func(pair, uint64) error) error {
 }
 
 // logs checks that each log has no gaps and connects to its shard's applied index.
-func (c *checker) logs(db *pebble.DB) error {
+func (c *checker) logs(db database) error {
 	groups, err := groupsIn(db)
 	if err != nil {
 		return err

@@ -22,7 +22,7 @@ func TestCheckFindsPlantedDamage(t *testing.T) {
 	value := appendVersionValue(nil, versionHeader{version: 1}, nil, nil)
 	other := record.Key{Subject: "9000000017", Table: record.Demographics}
 	state := func(change func(db *pebble.DB) error) func(*Store) error {
-		return func(s *Store) error { return change(s.state) }
+		return func(s *Store) error { return change(pebbleOf(s.state)) }
 	}
 	set := func(key, value []byte) func(*Store) error {
 		return state(func(db *pebble.DB) error { return db.Set(key, value, pebble.NoSync) })

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/cespare/xxhash/v2"
-	"github.com/cockroachdb/pebble/v2"
 
 	"vertebra/storage/record"
 )
@@ -41,7 +40,7 @@ func appendDeltaHeader(b, base []byte) []byte {
 
 // expandDelta is like decompress for the delta that a record has at a log index. It finds the older versions by moving
 // it. prefix and delta may alias its value.
-func expandDelta(it *pebble.Iterator, key record.Key, index uint64, prefix, delta []byte) ([]byte, error) {
+func expandDelta(it iterator, key record.Key, index uint64, prefix, delta []byte) ([]byte, error) {
 	prefix, deltas := cloned(prefix), [][]byte{cloned(delta)}
 	older := appendVersion(appendRecord(nil, key), index-1)
 	for ok := it.SeekPrefixGE(older); ok && len(deltas) < wholeEvery; ok = it.Next() {

@@ -49,7 +49,7 @@ func (l channelLock) acquire() { l <- struct{}{} }
 func (l channelLock) release() { <-l }
 
 // readCompleteSlots returns the stored set of complete slots, or nil if the directory has never been enabled.
-func readCompleteSlots(r pebble.Reader) (*slotSet, error) {
+func readCompleteSlots(r keyReader) (*slotSet, error) {
 	value, closer, err := r.Get(completeSlotsKey())
 	if errors.Is(err, pebble.ErrNotFound) {
 		return nil, nil

@@ -113,7 +113,7 @@ func (s *Store) beginRepair() (bool, error) {
 func (s *Store) sweepDirectory(rest span) (resume []byte, err error) {
 	s.directory.lock.acquire()
 	defer s.directory.lock.release()
-	return s.repairStep(rest, func(batch *pebble.Batch, key []byte) error {
+	return repairStep(s, rest, func(batch *pebble.Batch, key []byte) error {
 		if slot, err := slotOfDirectoryKey(key); err == nil && !s.directory.pending.has(slot) {
 			return nil
 		}
@@ -122,8 +122,8 @@ func (s *Store) sweepDirectory(rest span) (resume []byte, err error) {
 }
 
 // repairStep calls each for up to repairSteps keys of a span, and commits what it writes.
-func (s *Store) repairStep(rest span, each func(*pebble.Batch, []byte) error) (resume []byte, err error) {
-	batch := s.state.NewBatch()
+func repairStep(s *Store, rest span, each func(*pebble.Batch, []byte) error) (resume []byte, err error) {
+	batch := pebbleOf(s.state).NewBatch()
 	defer batch.Close()
 	left := repairSteps
 	for kv, err := range scan(s.state, rest) {
@@ -192,7 +192,7 @@ func (s *Store) fillStep(o slotOwner, rest span) (resume []byte, err error) {
 	if err := s.state.Set(key, binary.AppendUvarint(nil, shard.AppliedIndex()), pebble.NoSync); err != nil {
 		return nil, err
 	}
-	return s.repairStep(rest, func(batch *pebble.Batch, posting []byte) error {
+	return repairStep(s, rest, func(batch *pebble.Batch, posting []byte) error {
 		key = appendDirectoryKeyOf(key[:0], posting)
 		if slot, err := slotOfDirectoryKey(key); err != nil || !d.pending.has(slot) {
 			return err

@@ -47,7 +47,7 @@ func (s *Store) DropShard(id ShardID) error {
 func (l *Log) drop() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	batch := l.db.NewBatch()
+	batch := pebbleOf(l.db).NewBatch()
 	defer batch.Close()
 	entries, values := within(l.key(logEntry)), within(l.key(logStable))
 	if err := batch.DeleteRange(entries.low, entries.high, nil); err != nil {
@@ -102,7 +102,7 @@ func (s *Store) dropState(log *Log, id ShardID) error {
 func (s *Store) deleteState(spans []span, slots slotSet) error {
 	s.directory.lock.acquire()
 	defer s.directory.lock.release()
-	batch := s.state.NewBatch()
+	batch := pebbleOf(s.state).NewBatch()
 	defer batch.Close()
 	for _, r := range spans {
 		if err := batch.DeleteRange(r.low, r.high, nil); err != nil {

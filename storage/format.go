@@ -24,7 +24,7 @@ func (s *Store) UpgradeFormat(version int) error {
 	s.mu.Lock() // pebble rejects concurrent format upgrades
 	defer s.mu.Unlock()
 	for _, f := range formats {
-		for _, db := range []*pebble.DB{s.state, s.logs} {
+		for _, db := range []*pebble.DB{pebbleOf(s.state), pebbleOf(s.logs)} {
 			if f.since > version || db.FormatMajorVersion() >= f.of {
 				continue
 			}

@@ -19,7 +19,7 @@ func TestFormatWaitsForAllNodes(t *testing.T) {
 	must(t, err)
 	expect := func(when string, want pebble.FormatMajorVersion) {
 		t.Helper()
-		for _, db := range []*pebble.DB{r.store.state, r.store.logs} {
+		for _, db := range []database{r.store.state, r.store.logs} {
 			if got := db.FormatMajorVersion(); got != want {
 				t.Errorf("%s: format %d, want %d", when, got, want)
 			}

@@ -25,7 +25,7 @@ type Layers struct {
 	index uint64
 
 	// pin keeps the files of the tables. It is nil until they are listed.
-	pin      *pebble.EventuallyFileOnlySnapshot
+	pin      keyReader
 	manifest Manifest
 	tables   []listedTable // the table of each part
 }
@@ -125,7 +125,7 @@ func (l *Layers) pinTables(ctx context.Context) ([]listedTable, error) {
 		return nil, err
 	}
 	for ctx.Err() == nil {
-		pin := db.NewEventuallyFileOnlySnapshot(nil)
+		pin := pebbleOf(db).NewEventuallyFileOnlySnapshot(nil)
 		after, err := listTables(db)
 		if err != nil {
 			return nil, errors.Join(err, pin.Close())
@@ -143,7 +143,7 @@ func (l *Layers) pinTables(ctx context.Context) ([]listedTable, error) {
 }
 
 // listTables returns a database's tables from the lowest level to level 0, which pebble orders from old to new.
-func listTables(db *pebble.DB) (all []listedTable, _ error) {
+func listTables(db database) (all []listedTable, _ error) {
 	levels, err := db.SSTables()
 	for level, tables := range slices.Backward(levels) {
 		for i := range tables {

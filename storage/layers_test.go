@@ -142,7 +142,7 @@ func (s *randomStore) write(near span) {
 			r := s.span()
 			must(t, db.DeleteRange(r.low, r.high, pebble.NoSync))
 		case n < 3 && len(s.held) < 2:
-			s.held = append(s.held, db.NewSnapshot())
+			s.held = append(s.held, pebbleOf(db).NewSnapshot())
 		case !near.has(key):
 		case n < 30:
 			must(t, db.Delete(key, pebble.NoSync))
@@ -317,7 +317,7 @@ func copyTableWithHiddenKeys(t *testing.T) {
 		must(t, db.Set(key(name), []byte("old"), pebble.NoSync))
 	}
 	compact(t, from.store, postings)
-	held := db.NewSnapshot()
+	held := pebbleOf(db).NewSnapshot()
 	defer held.Close()
 	must(t, db.DeleteRange(key('b'), key('c'), pebble.NoSync))
 	must(t, db.Set(key('c'), []byte("new"), pebble.NoSync))

@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"vertebra/storage/record"
 )
 
@@ -33,7 +31,7 @@ type Layout struct {
 	// slotRanges maps a slot to the range of its records, and fieldRanges a shard's posting fields to theirs.
 	slotRanges  [record.ControlSlot + 1]int
 	fieldRanges [][densePostingFields]int
-	tables      *pebble.Options
+	tables      tableOptions
 	partBytes   int64 // smaller in tests
 }
 
@@ -48,10 +46,9 @@ func NewLayout(shards []Bounds, ranges int) *Layout {
 	l := &Layout{
 		shards:      shards,
 		fieldRanges: make([][densePostingFields]int, len(shards)),
-		tables:      stateOptions(Options{}, nil),
+		tables:      withDefaults(stateOptions(Options{}, nil)),
 		partBytes:   partBytes,
 	}
-	l.tables.EnsureDefaults()
 	for i, b := range shards {
 		id, slots := ShardID(i), int(b.High-b.Low)+1
 		pieces := max(1, ranges*slots/record.Slots)

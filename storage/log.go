@@ -23,7 +23,7 @@ const (
 // Log stores one raft group's entries by index, and a few named stable values. Unless noted otherwise, writes are
 // durable when they return. A Log is safe for concurrent use, and the logs of all groups share disk syncs.
 type Log struct {
-	db    *pebble.DB
+	db    database
 	group uint32
 	sync  *pebble.WriteOptions
 
@@ -34,8 +34,8 @@ type Log struct {
 }
 
 // groupsIn lists the groups that have any key in the log database.
-func groupsIn(db *pebble.DB) (groups []uint32, err error) {
-	it, err := db.NewIter(nil)
+func groupsIn(db database) (groups []uint32, err error) {
+	it, err := openIterator(db, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -73,7 +73,7 @@ func (l *Log) Append(first uint64, entries [][]byte) error {
 	if err := l.loadBounds(); err != nil {
 		return err
 	}
-	batch := l.db.NewBatch()
+	batch := pebbleOf(l.db).NewBatch()
 	defer batch.Close()
 	key := l.entryKey(first)
 	for i, entry := range entries {
@@ -120,7 +120,7 @@ func (l *Log) loadBounds() (err error) {
 		return nil
 	}
 	s := within(l.key(logEntry))
-	it, err := l.db.NewIter(&pebble.IterOptions{LowerBound: s.low, UpperBound: s.high})
+	it, err := openIterator(l.db, &pebble.IterOptions{LowerBound: s.low, UpperBound: s.high})
 	if err != nil {
 		return fmt.Errorf("storage: log: %w", err)
 	}
@@ -194,7 +194,7 @@ func (l *Log) SetStable(name string, value []byte) error {
 
 // SetStables is like SetStable but stores several values atomically.
 func (l *Log) SetStables(values map[string][]byte) error {
-	batch := l.db.NewBatch()
+	batch := pebbleOf(l.db).NewBatch()
 	defer batch.Close()
 	for name, value := range values {
 		if err := batch.Set(append(l.key(logStable), name...), value, nil); err != nil {

@@ -167,12 +167,12 @@ func (s *Shard) Thaw() error {
 }
 
 // bothPostings is visitPostings during folding. It merges the keys under both shard IDs in order.
-func (v *View) bothPostings(s span, yield func(Posting, error) bool, visit func(*pebble.Iterator) bool) {
+func (v *View) bothPostings(s span, yield func(Posting, error) bool, visit func(iterator) bool) {
 	there := span{renumbered(s.low, v.bounds.Absorbed), spaceSpan(spacePosting, v.bounds.Absorbed).high}
 	if bytes.HasPrefix(s.high, s.low[:3]) { // otherwise it is the last field, which ends with the shard's keys
 		there.high = renumbered(s.high, v.bounds.Absorbed)
 	}
-	var both [2]*pebble.Iterator
+	var both [2]iterator
 	for i, r := range []span{s, there} {
 		it, err := v.clone(spaceSpan(spacePosting, shardOfState(r.low)))
 		if err != nil {
@@ -184,7 +184,7 @@ func (v *View) bothPostings(s span, yield func(Posting, error) bool, visit func(
 		both[i] = it
 	}
 	for {
-		var next *pebble.Iterator
+		var next iterator
 		for i, high := range [][]byte{s.high, there.high} {
 			it := both[i]
 			if err := it.Error(); err != nil {

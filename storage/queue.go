@@ -109,7 +109,7 @@ func (s *Shard) DropQueue(upTo uint64) error {
 	if from == 0 {
 		r.low = spaceSpan(spaceQueue, s.id).low
 	}
-	batch := s.db.NewBatch()
+	batch := pebbleOf(s.db).NewBatch()
 	err := deleteSpan(s.db, batch, r)
 	if err == nil {
 		err = batch.Commit(pebble.NoSync)
@@ -124,7 +124,7 @@ func (s *Shard) DropQueue(upTo uint64) error {
 // deleteSpan deletes the keys in r that are visible through from, using point deletions if there are only a few. After
 // a range deletion, the next read makes pebble sort every range tombstone since the last flush. These would accumulate
 // on a quiet node, which flushes daily but drops its queue after every write and trims events every minute.
-func deleteSpan(from pebble.Reader, batch *pebble.Batch, r span) error {
+func deleteSpan(from keyReader, batch *pebble.Batch, r span) error {
 	const few = 64
 	var keys [][]byte
 	for kv, err := range scan(from, r) {

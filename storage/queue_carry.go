@@ -41,7 +41,7 @@ func queueBaseKey(id ShardID) []byte {
 	return append(appendSpace(nil, spaceLocal, id), queueBaseName...)
 }
 
-func readQueueBase(from pebble.Reader, id ShardID, generation uint32) (string, error) {
+func readQueueBase(from keyReader, id ShardID, generation uint32) (string, error) {
 	note, closer, err := from.Get(queueBaseKey(id))
 	if errors.Is(err, pebble.ErrNotFound) {
 		return "", nil

@@ -108,7 +108,7 @@ type queueWalk struct {
 	view  *View
 	queue []byte
 	known []gap
-	it    *pebble.Iterator
+	it    iterator
 	// empty is the start of the current run without live records, and passed is the iterator's step count at that
 	// point.
 	empty  []byte

@@ -171,7 +171,7 @@ func TestCollectionResumes(t *testing.T) {
 	}
 	p.add(t, 1)
 	p.take(t, 0, 1)
-	it, err := p.store.state.NewIter(p.shard.garbageSpan(p.index).options())
+	it, err := openIterator(p.store.state, p.shard.garbageSpan(p.index).options())
 	must(t, err)
 	if !it.First() {
 		t.Fatal("there is no note of what was taken last")

@@ -2,8 +2,6 @@ package storage
 
 import (
 	"time"
-
-	"github.com/cockroachdb/pebble/v2"
 )
 
 // ReadTimer receives the time that a view has spent reading blocks that were not cached.
@@ -14,7 +12,7 @@ type ReadTimer interface{ AddReadTime(time.Duration) }
 func (v *View) SetReadTimer(timer ReadTimer) { v.timer = timer }
 
 // closeIterator closes an iterator, and reports its read time to timer unless that is nil.
-func closeIterator(it *pebble.Iterator, timer ReadTimer) error {
+func closeIterator(it iterator, timer ReadTimer) error {
 	if timer != nil {
 		if took := it.Stats().InternalStats.BlockReadDuration; took > 0 {
 			timer.AddReadTime(took)

@@ -97,7 +97,7 @@ func (a *applier) absent() (bool, error) {
 		options := pointReads()
 		options.OnlyReadGuaranteedDurable = true
 		var err error
-		if a.tables, err = a.shard.db.NewIter(options); err != nil {
+		if a.tables, err = pebbleOf(a.shard.db).NewIter(options); err != nil {
 			return false, err
 		}
 	}

@@ -202,7 +202,7 @@ func (s *Store) replaceWALs(ctx context.Context) error {
 // A manual compaction leaves the lowest level alone, and moves a table down unchanged if nothing overlaps it. Even its
 // tombstones may hold names. The span therefore first gets a deletion of range keys: the store has none, but the
 // deletion overlaps every table on its way down.
-func rewriteSpan(ctx context.Context, db *pebble.DB, part span) error {
+func rewriteSpan(ctx context.Context, db database, part span) error {
 	if err := db.RangeKeyDelete(part.low, part.high, pebble.NoSync); err != nil {
 		return err
 	}
@@ -210,7 +210,7 @@ func rewriteSpan(ctx context.Context, db *pebble.DB, part span) error {
 }
 
 // flushTables flushes a database, and returns the highest number of its tables. Later tables get higher numbers.
-func (s *Store) flushTables(ctx context.Context, folder string, db *pebble.DB) (last uint64, _ error) {
+func (s *Store) flushTables(ctx context.Context, folder string, db database) (last uint64, _ error) {
 	if err := flushWithin(ctx, db); err != nil {
 		return 0, err
 	}
@@ -227,7 +227,7 @@ func tableNumber(name string) uint64 {
 }
 
 // awaitReplacement waits until the tables with numbers up to last have been deleted, or returns errTableKept.
-func (s *Store) awaitReplacement(ctx context.Context, folder string, db *pebble.DB, last uint64) error {
+func (s *Store) awaitReplacement(ctx context.Context, folder string, db database, last uint64) error {
 	old, err := s.filesOf(folder, ".sst")
 	if err != nil {
 		return err
@@ -259,7 +259,7 @@ func divideKeys(level []pebble.SSTableInfo, split pebble.Split, size uint64) (pa
 	return append(parts, span{low, []byte{0xff}})
 }
 
-func flushWithin(ctx context.Context, db *pebble.DB) error {
+func flushWithin(ctx context.Context, db database) error {
 	flushed, err := db.AsyncFlush()
 	if err != nil {
 		return err

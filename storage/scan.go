@@ -20,9 +20,9 @@ func (s span) options() *pebble.IterOptions {
 func pointReads() *pebble.IterOptions { return &pebble.IterOptions{UseL6Filters: true} }
 
 // scan yields everything in a span.
-func scan(r pebble.Reader, s span) iter.Seq2[pair, error] {
+func scan(r keyReader, s span) iter.Seq2[pair, error] {
 	return func(yield func(pair, error) bool) {
-		it, err := r.NewIter(s.options())
+		it, err := openIterator(r, s.options())
 		if err != nil {
 			yield(pair{}, err)
 			return
@@ -32,7 +32,7 @@ func scan(r pebble.Reader, s span) iter.Seq2[pair, error] {
 }
 
 // walk yields everything within an iterator's bounds and closes it.
-func walk(it *pebble.Iterator, timer ReadTimer, yield func(pair, error) bool) {
+func walk(it iterator, timer ReadTimer, yield func(pair, error) bool) {
 	for ok := it.First(); ok; ok = it.Next() {
 		value, err := it.ValueAndErr()
 		if !yield(pair{key: it.Key(), value: value}, err) || err != nil {
@@ -48,7 +48,7 @@ func walk(it *pebble.Iterator, timer ReadTimer, yield func(pair, error) bool) {
 
 // seekDocument returns the search document of k as of index, and the index at which it was written, or 0 if there is
 // none. The result aliases the iterator.
-func seekDocument(it *pebble.Iterator, k record.Key, index uint64) (d documentValue, at uint64, err error) {
+func seekDocument(it iterator, k record.Key, index uint64) (d documentValue, at uint64, err error) {
 	if !it.SeekPrefixGE(appendVersion(appendRecord(nil, documentKey(k)), index)) {
 		return d, 0, it.Error()
 	}

@@ -7,7 +7,6 @@ import (
 	"os"
 	"slices"
 
-	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/sstable"
 )
 
@@ -21,7 +20,7 @@ func (s *Store) Scrub(ctx context.Context, pace func(ctx context.Context, bytes 
 	return s.scrubFolder(ctx, LogDir, s.logs, pace)
 }
 
-func (s *Store) scrubFolder(ctx context.Context, folder string, db *pebble.DB, pace func(context.Context, int) error) error {
+func (s *Store) scrubFolder(ctx context.Context, folder string, db database, pace func(context.Context, int) error) error {
 	names, err := s.tableFiles(db)
 	if err != nil {
 		return err
@@ -45,7 +44,7 @@ func (s *Store) scrubFolder(ctx context.Context, folder string, db *pebble.DB, p
 
 // tableFiles returns the names of a database's live sstables. Listing the directory would also find files still being
 // written, which would look corrupt.
-func (s *Store) tableFiles(db *pebble.DB) (names []string, err error) {
+func (s *Store) tableFiles(db database) (names []string, err error) {
 	if !s.readers.enter() {
 		return nil, ErrClosed
 	}

@@ -17,7 +17,7 @@ type ShardID uint16
 // use.
 type Shard struct {
 	store  *Store
-	db     *pebble.DB
+	db     database
 	id     ShardID
 	bounds atomic.Pointer[Bounds]
 	// applying is held while a batch is built and committed. It is acquired after Store.merging and before Store.mu.
@@ -66,7 +66,7 @@ func (s *Store) OpenAllShards() (shards []*Shard, err error) {
 
 // readMeta reads the shard's metadata using the given iterator options.
 func (s *Shard) readMeta(o *pebble.IterOptions) (k shardMeta, found bool, err error) {
-	it, err := s.db.NewIter(o)
+	it, err := openIterator(s.db, o)
 	if err != nil {
 		return k, false, fmt.Errorf("storage: %w", err)
 	}

@@ -29,7 +29,7 @@ type Snapshot struct {
 	Pace func(bytes int) error
 
 	store    *Store
-	db       *pebble.EventuallyFileOnlySnapshot
+	db       keyReader
 	spans    []span
 	manifest Manifest
 
@@ -70,13 +70,13 @@ func (s *Shard) Snapshot() (*Snapshot, error) {
 }
 
 // openSnapshot opens a snapshot of some ranges, or returns nil during an installation.
-func (s *Shard) openSnapshot(ranges []pebble.KeyRange) *pebble.EventuallyFileOnlySnapshot {
+func (s *Shard) openSnapshot(ranges []pebble.KeyRange) keyReader {
 	s.store.snapshotting.Lock()
 	defer s.store.snapshotting.Unlock()
 	if s.installedSince(s.installs.Load()) {
 		return nil
 	}
-	return s.db.NewEventuallyFileOnlySnapshot(ranges)
+	return pebbleOf(s.db).NewEventuallyFileOnlySnapshot(ranges)
 }
 
 // readMeta reads the shard's metadata from the snapshot, since the published values may be a batch ahead.
@@ -97,7 +97,7 @@ func (s *Snapshot) Close() error { return s.store.closeSnapshot(s.db) }
 
 // closeSnapshot closes a snapshot of the state, and has the files deleted that only it kept. Pebble leaves that to its
 // next flush or compaction, for which a rewrite of an idle store would wait in vain.
-func (s *Store) closeSnapshot(snapshot *pebble.EventuallyFileOnlySnapshot) error {
+func (s *Store) closeSnapshot(snapshot keyReader) error {
 	s.snapshotting.Lock()
 	err := snapshot.Close()
 	s.snapshotting.Unlock()

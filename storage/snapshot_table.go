@@ -45,7 +45,7 @@ func newTableWriter(s *Store, replaces span) *tableWriter {
 }
 
 // newOpenTableWriter returns a writer whose span is not yet known. The caller must call replace once, before close.
-func newOpenTableWriter(tables *pebble.Options, format pebble.FormatMajorVersion) *tableWriter {
+func newOpenTableWriter(tables tableOptions, format pebble.FormatMajorVersion) *tableWriter {
 	t := &tableWriter{}
 	o := tables.MakeWriterOptions(lowestLevel, format.MaxTableFormat())
 	o.DisableValueBlocks = true // see valuesInPlace

@@ -116,9 +116,9 @@ type Store struct {
 	fs          FS
 	dir         string
 	diskUsage   func(dir string) (DiskUsage, error)
-	tables      *pebble.Options // for reading and writing state sstables directly
-	logTables   *pebble.Options // for reading log sstables directly
-	state, logs *pebble.DB
+	tables      tableOptions // for reading and writing state sstables directly
+	logTables   tableOptions // for reading log sstables directly
+	state, logs database
 	logSync     *pebble.WriteOptions
 	lock        *pebble.Lock // nil if read-only and the store does not exist
 	lockFiles   []lockFile
@@ -200,7 +200,8 @@ func Open(dir string, o Options) (_ *Store, err error) {
 		return nil, errors.Join(fmt.Errorf("storage: open log: %w", orDamage(LogDir, err)), state.Close())
 	}
 	s := &Store{
-		fs: o.FS, dir: dir, diskUsage: o.DiskUsage, tables: stateOptions(o, nil), logTables: logOptions(o, nil),
+		fs: o.FS, dir: dir, diskUsage: o.DiskUsage,
+		tables: withDefaults(stateOptions(o, nil)), logTables: withDefaults(logOptions(o, nil)),
 		state: state, logs: logs, logSync: pebble.Sync, lock: lock, readOnly: o.ReadOnly, stalls: stalls,
 		shards: make(map[ShardID]*Shard), byGroup: make(map[uint32]*Log), readers: &readers{none: make(chan struct{})},
 		reads:    &readCache{seed: maphash.MakeSeed(), stripeBytes: int(o.CacheBytes / 8 / readStripes)},
@@ -211,8 +212,6 @@ func Open(dir string, o Options) (_ *Store, err error) {
 	s.headCacheBytes = int(min(o.CacheBytes/8, maxHeadCacheBytes))
 	s.directory.lock = newChannelLock()
 	paced.state.Store(state)
-	s.tables.EnsureDefaults()
-	s.logTables.EnsureDefaults()
 	s.views.New = func() any { return new(View) }
 	if o.UnsafeSkipLogSync {
 		s.logSync = pebble.NoSync

@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"iter"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"vertebra/storage/record"
 )
 
@@ -399,11 +397,11 @@ func (v *View) scan(s span) iter.Seq2[pair, error] {
 	}
 }
 
-func (v *View) clone(s span) (*pebble.Iterator, error) {
+func (v *View) clone(s span) (iterator, error) {
 	if err := v.open(); err != nil {
 		return nil, err
 	}
-	return v.it.Clone(pebble.CloneOptions{IterOptions: s.options()})
+	return cloneIterator(v.it, s)
 }
 
 // visible yields the newest visible version of each record in s, including deletions. If skip is set and returns a key,

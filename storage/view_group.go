@@ -79,7 +79,7 @@ func (g *ViewGroup) Holders(field uint16, low, high []byte) (h Holders, err erro
 		return h, nil
 	}
 	if g.spare == nil {
-		if g.spare, err = g.it.Clone(pebble.CloneOptions{IterOptions: groupPostings().options()}); err != nil {
+		if g.spare, err = cloneIterator(g.it, groupPostings()); err != nil {
 			return h, fmt.Errorf("storage: directory: %w", err)
 		}
 	}
@@ -103,28 +103,28 @@ const (
 )
 
 // isBelow reports whether a step with a limit has found a key below it. Pebble may return a key beyond the limit.
-func isBelow(it *pebble.Iterator, state pebble.IterValidityState, limit []byte) bool {
+func isBelow(it iterator, state pebble.IterValidityState, limit []byte) bool {
 	return state == pebble.IterValid && bytes.Compare(it.Key(), limit) < 0
 }
 
 // iterators holds the iterators of a view or a group. They all see the same state.
 type iterators struct {
-	it    *pebble.Iterator // for records; nil until it is opened
-	spare *pebble.Iterator // for postings; nil while in use
+	it    iterator // for records; nil until it is opened
+	spare iterator // for postings; nil while in use
 	// sketchClock is the sketch cache's clock just before the first iterator was created.
 	sketchClock uint64
 }
 
 func (i *iterators) open(store *Store) (err error) {
 	i.sketchClock = store.sketches.clock.Load()
-	if i.it, err = store.state.NewIter(pointReads()); err != nil {
+	if i.it, err = openIterator(store.state, pointReads()); err != nil {
 		return fmt.Errorf("storage: view: %w", err)
 	}
 	return nil
 }
 
 func (i *iterators) close(timer ReadTimer) {
-	for _, it := range [...]*pebble.Iterator{i.it, i.spare} {
+	for _, it := range [...]iterator{i.it, i.spare} {
 		if it != nil {
 			closeIterator(it, timer) // reads have already reported any error
 		}

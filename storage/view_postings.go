@@ -5,8 +5,6 @@ import (
 	"cmp"
 	"iter"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"vertebra/storage/record"
 )
 
@@ -79,11 +77,11 @@ func (v *View) PostingsFrom(field uint16, from Posting, high []byte) iter.Seq2[P
 
 // postings yields the postings in a span.
 func (v *View) postings(s span, yield func(Posting, error) bool) {
-	v.visitPostings(s, yield, func(it *pebble.Iterator) bool { return v.yieldPosting(it, yield) })
+	v.visitPostings(s, yield, func(it iterator) bool { return v.yieldPosting(it, yield) })
 }
 
 // visitPostings calls visit at the key of each posting in a span, until that returns false. It yields its own errors.
-func (v *View) visitPostings(s span, yield func(Posting, error) bool, visit func(*pebble.Iterator) bool) {
+func (v *View) visitPostings(s span, yield func(Posting, error) bool, visit func(iterator) bool) {
 	if err := v.open(); err != nil || v.outgrown {
 		yield(Posting{}, cmp.Or(err, errReshaped))
 		return
@@ -110,7 +108,7 @@ func (v *View) visitPostings(s span, yield func(Posting, error) bool, visit func
 
 // takePostingIterator returns an iterator that covers the shard's postings. The view reuses one, because a search may
 // scan a dozen mostly empty spans and opening an iterator for each is expensive. A nested scan gets its own iterator.
-func (v *View) takePostingIterator() (*pebble.Iterator, error) {
+func (v *View) takePostingIterator() (iterator, error) {
 	if it := v.spare; it != nil {
 		v.spare = nil
 		return it, nil
@@ -122,7 +120,7 @@ func (v *View) takePostingIterator() (*pebble.Iterator, error) {
 }
 
 // returnPostingIterator keeps an iterator for the next scan, or closes it.
-func (v *View) returnPostingIterator(it *pebble.Iterator) {
+func (v *View) returnPostingIterator(it iterator) {
 	if v.spare == nil {
 		v.spare = it
 	} else {
@@ -131,7 +129,7 @@ func (v *View) returnPostingIterator(it *pebble.Iterator) {
 }
 
 // hasMovedAway reports whether a split has moved the subject of the iterator's posting.
-func (v *View) hasMovedAway(it *pebble.Iterator) bool {
+func (v *View) hasMovedAway(it iterator) bool {
 	if !v.bounds.MigratingKeys() {
 		return false
 	}
@@ -140,7 +138,7 @@ func (v *View) hasMovedAway(it *pebble.Iterator) bool {
 }
 
 // yieldPosting yields the iterator's posting, unless a split has moved its subject, and reports whether to continue.
-func (v *View) yieldPosting(it *pebble.Iterator, yield func(Posting, error) bool) bool {
+func (v *View) yieldPosting(it iterator, yield func(Posting, error) bool) bool {
 	if v.hasMovedAway(it) {
 		return true
 	}

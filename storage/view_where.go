@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"iter"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"vertebra/storage/record"
 )
 
@@ -96,7 +94,7 @@ func (f *postingFilter) scan(rows *sketchRows) (count int, whole bool) {
 		f.yield(Posting{}, err)
 		return false
 	}
-	v.visitPostings(f.span, fail, func(it *pebble.Iterator) bool {
+	v.visitPostings(f.span, fail, func(it iterator) bool {
 		if v.hasMovedAway(it) {
 			return true
 		}

@@ -11,7 +11,7 @@ import (
 // postingGaps. It yields the outdated postings that it has to read, so that the caller's limits bound its work.
 type workListScan struct {
 	view *View
-	it   *pebble.Iterator
+	it   iterator
 	// The current run of outdated postings begins at the key start, where the iterator had taken startSteps steps. It
 	// includes the given number of known gaps, which have saved savedSteps.
 	start                        []byte
