@@ -489,6 +489,10 @@ func (want modelVersion) equal(got record.Record) bool {
 }
 
 func (w world) compareDocument(v *View, k record.Key, want modelVersion, there bool) {
+	first, err := v.FirstUsedSlot(k.Slot(), record.Slots)
+	if err != nil || first < k.Slot() || there && first != k.Slot() {
+		w.Fatalf("at %d: the first used slot from %d is %d, %v", v.At(), k.Slot(), first, err)
+	}
 	var scanned []byte
 	for d, err := range v.Documents(k.Table, k.Slot(), record.Key{}) {
 		if err != nil {

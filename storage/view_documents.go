@@ -12,6 +12,18 @@ type Document struct {
 	Content []byte
 }
 
+// FirstUsedSlot returns the first slot with from <= slot < end in which the store may have a record, or else end. It lets
+// a walk over a small shard skip its many empty slots.
+func (v *View) FirstUsedSlot(from, end record.Slot) (record.Slot, error) {
+	for kv, err := range v.scan(span{low: appendSlot(nil, from), high: appendSlot(nil, end)}) {
+		if err != nil {
+			return from, err
+		}
+		return slotOf(kv.key), nil
+	}
+	return end, nil
+}
+
 // Documents yields copies of the search documents of a table's records in one slot. It does not read the records.
 // If from is set, it starts at that record.
 func (v *View) Documents(table record.Table, slot record.Slot, from record.Key) iter.Seq2[Document, error] {

@@ -64,6 +64,15 @@ func (x *Indexer) Documents(view *storage.View, slot record.Slot) ([]engine.Upda
 // advance moves a cursor over up to limit records, and returns the documents of those that have one.
 func (x *Indexer) advance(view *storage.View, c *cursor, limit int) (updates []engine.Update, err error) {
 	for ; c.slot < c.end; c.slot, c.table = c.slot+1, 0 {
+		if c.table == 0 && c.next == (record.Key{}) {
+			c.slot, err = view.FirstUsedSlot(c.slot, c.end)
+			if err != nil {
+				return nil, err
+			}
+			if c.slot == c.end {
+				break
+			}
+		}
 		for ; c.table < len(x.tables); c.table, c.next = c.table+1, (record.Key{}) {
 			table := x.tables[c.table]
 			profile := x.Profile(table).Number
