@@ -155,6 +155,7 @@ type pastSummary struct {
 }
 
 func TestEveryVersionOfASummaryReadsBack(t *testing.T) {
+	t.Parallel()
 	for seed := range testenv.Size[uint64](1, 3) {
 		clustertest.RunSimulated(t, fmt.Sprint(seed), func(t *testing.T) { testSummaryVersions(t, seed) })
 	}

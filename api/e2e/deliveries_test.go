@@ -243,6 +243,7 @@ func (w *deliveryRig) wantNote(text string) {
 // Whatever befalls the subscribers, each delivery is accepted, withheld for a reason, or becomes a dead letter that can be
 // resent. Each patient's accepted signals are in order.
 func TestEveryDeliveryHasOneEnd(t *testing.T) {
+	t.Parallel()
 	for seed := range testenv.Size(1, 12) {
 		clustertest.RunSimulated(t, fmt.Sprint("seed ", seed), func(t *testing.T) {
 			w, targets := newDeliveryRig(t, 3), []string{"CLINIC", "B86016GP", hookTarget}

@@ -53,6 +53,7 @@ type erasureModel struct {
 // TestErasuresAgainstAModel checks, whatever the order of the operations, that no erased person is served, that no
 // other patient loses a record, and that no opt-out ends by itself.
 func TestErasuresAgainstAModel(t *testing.T) {
+	t.Parallel()
 	for seed := range uint64(testenv.Size(1, 8)) {
 		clustertest.RunSimulated(t, fmt.Sprint("seed ", seed), func(t *testing.T) {
 			m := &erasureModel{erasureRig: newErasureRig(t, 1), test: t, state: map[string]modelNumber{}}

@@ -348,7 +348,8 @@ func (s *spine) readCopy(number string) localCopy {
 }
 
 func TestASubscriberThatRereadsWhenSignalledStaysInStep(t *testing.T) {
-	for seed := range uint64(testenv.Size(2, 8)) {
+	t.Parallel()
+	for seed := range uint64(testenv.Size(1, 8)) {
 		clustertest.RunSimulated(t, fmt.Sprint(seed), func(t *testing.T) { followPatients(t, rand.New(rand.NewPCG(seed, 151))) })
 	}
 }

@@ -105,6 +105,7 @@ func (w *erasureRig) saveAndBackUp(t *testing.T, location string) (backupID, sta
 }
 
 func TestARestoreKeepsProtectionsUnderEveryNumber(t *testing.T) {
+	t.Parallel()
 	for name, goBack := range waysBack() {
 		clustertest.RunSimulated(t, name, func(t *testing.T) {
 			w, location := newErasureRig(t, 1), t.TempDir()
@@ -162,6 +163,7 @@ func TestARestoreKeepsProtectionsUnderEveryNumber(t *testing.T) {
 }
 
 func TestARestoreKeepsAFormerIdentityHidden(t *testing.T) {
+	t.Parallel()
 	for name, goBack := range waysBack() {
 		clustertest.RunSimulated(t, name, func(t *testing.T) {
 			w, location := newErasureRig(t, 1), t.TempDir()

@@ -57,6 +57,7 @@ func (w *erasureRig) expectNoTrace(ids ...string) {
 }
 
 func TestARestoreRevivesNoMessageSubscription(t *testing.T) {
+	t.Parallel()
 	for name, goBack := range waysBack() {
 		clustertest.RunSimulated(t, name, func(t *testing.T) {
 			w, location := newErasureRig(t, 1), t.TempDir()
@@ -100,6 +101,7 @@ func TestARestoreRevivesNoMessageSubscription(t *testing.T) {
 }
 
 func TestARestoreKeepsSignalsToWhatHeldAtBothMoments(t *testing.T) {
+	t.Parallel()
 	const all, mailbox = "eventType=" + recordSignal, "CLINIC"
 	const some, others = all + " AND gpcode='A83008'", all + " AND gpcode='B86016'"
 	// An empty later means a deletion, and an empty want that the subscription has ended.
@@ -185,6 +187,7 @@ func (w *erasureRig) secretOf(id string) (secret string) {
 }
 
 func TestARestorePutsNoPatientBackOnAList(t *testing.T) {
+	t.Parallel()
 	for name, goBack := range waysBack() {
 		clustertest.RunSimulated(t, name, func(t *testing.T) {
 			w, location := newErasureRig(t, 1), t.TempDir()

@@ -28,6 +28,7 @@ func (w *erasureRig) storedSetting(key record.Key) (body string) {
 }
 
 func TestARestoreRevivesNoLinkMailboxOrPointer(t *testing.T) {
+	t.Parallel()
 	const documents = producerPath + "/DocumentReference"
 	for _, name := range []string{byComparison, byRecord} {
 		goBack := waysBack()[name]
@@ -105,6 +106,7 @@ func TestARestoreRevivesNoLinkMailboxOrPointer(t *testing.T) {
 }
 
 func TestARestoreToAHeldVersionWritesItsFormats(t *testing.T) {
+	t.Parallel()
 	for _, name := range []string{byComparison, byRecord} {
 		goBack := waysBack()[name]
 		clustertest.RunSimulated(t, name, func(t *testing.T) {

@@ -80,11 +80,16 @@ func moveEntries(w *world, m *machine) {
 	defer c.Close()
 	_, err := c.tryAdmin(m, "/admin/v1/accesses/archive", archive.PlanChange{Location: w.archive, After: time.Hour})
 	w.check(err)
-	w.sleep(2 * time.Minute)
-	r, err := c.verifyChains(m, now)
-	w.check(err)
-	if r.Archived.Entries == 0 || r.Stored.Entries+r.Unsealed.Entries > 0 {
-		w.fatalf("not all entries have moved: %+v", r)
+	for limit := now.Add(2 * time.Minute); ; {
+		w.sleep(10 * time.Second)
+		r, err := c.verifyChains(m, now)
+		w.check(err)
+		if r.Archived.Entries > 0 && r.Stored.Entries+r.Unsealed.Entries == 0 {
+			return
+		}
+		if time.Now().After(limit) {
+			w.fatalf("not all entries have moved: %+v", r)
+		}
 	}
 }
 

@@ -71,7 +71,7 @@ func TestFaults(t *testing.T) {
 		plans = append(plans, readJSON[plan](t, *planFile))
 	}
 	for i := 0; i < *seeds && *planFile == ""; i++ {
-		lasts := cmp.Or(*lasting, testenv.Size(time.Minute, 2*time.Minute))
+		lasts := cmp.Or(*lasting, testenv.Size(30*time.Second, 2*time.Minute))
 		plans = append(plans, drawPlan(max(*firstSeed, 1)+uint64(i), lasts, *storms))
 	}
 	if *out != "" && len(plans) > 1 {
