@@ -115,11 +115,13 @@ type iterators struct {
 	sketchClock uint64
 }
 
-func (i *iterators) open(store *Store) (err error) {
+func (i *iterators) open(store *Store) error {
 	i.sketchClock = store.sketches.clock.Load()
-	if i.it, err = openIterator(store.state, pointReads()); err != nil {
+	it, err := pebbleOf(store.state).NewIter(pointReads()) // openIterator would move the options to the heap
+	if err != nil {
 		return fmt.Errorf("storage: view: %w", err)
 	}
+	i.it = it
 	return nil
 }
 
