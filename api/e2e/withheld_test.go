@@ -14,9 +14,11 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"vertebra/api"
 	"vertebra/api/fhir/validate"
 	"vertebra/api/framework/access"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/cluster/clustertest"
 )
 
 // get reads from the production server as a persona.
@@ -160,4 +162,38 @@ func TestAWithheldLineReplacesNoDoseAndConfirmsNoGuess(t *testing.T) {
 	r.expectListed(lists, "HERS", "HIS")
 	load(winifred, "CORRECTED")
 	r.expectListed(lists, "CORRECTED", "HERS")
+}
+
+func TestARecallNeitherLosesAWithheldDoseNorCallsItHers(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		s := newSpine(t)
+		s.load(winifred.line("V", "", ""))
+		sandbox := s.handler
+		s.handler = handlerOf(t, newEdge(t, api.Config{Cluster: s, Access: productionPersonas{access.Sandbox{Tokens: s}}}))
+		vaccinate := func(d details, lot, day string) {
+			body := withJSON(doseFor(t, d), "lotNumber", strconv.Quote(lot), "occurrenceDateTime", strconv.Quote(day))
+			s.expect(s.ask("app:imms", "POST", imms, body, "X-Correlation-ID", uuid.NewString()), 201)
+		}
+		const earlier, later = "2025-10-10T10:20:00+00:00", "2025-10-11T10:20:00+00:00"
+		boy := winifred.with("given", "Thomas", "birth", "2016-09-30")
+		vaccinate(winifred, "HERS", earlier)
+		vaccinate(winifred, "BOTH", earlier)
+		vaccinate(boy, "BOTH", later)
+		vaccinate(boy, "HIS", later)
+		s.handler = sandbox
+
+		// While she is very restricted, a right guess must look like a wrong one.
+		for _, lot := range []string{"HERS", "BOTH", "HIS"} {
+			s.recall("lot="+lot, "total", "0", "withheld", "1")
+		}
+		s.load(winifred.plain())
+		s.recall("lot=HERS", "people.0.when", earlier, "people.0.unconfirmed", "")
+		s.recall("lot=BOTH", "people.0.when", earlier, "people.0.unconfirmed", "some")
+		s.recall("lot=HIS", "people.0.when", later, "people.0.unconfirmed", "all")
+
+		current := s.expect(s.office("new-identity", adoptionArgs(winifred.number)), 200).Get(newPath).Str
+		s.recall("lot=HERS", "total", "1", "withheld", "0", "people.0.nhsNumber", current)
+		s.recall("lot=BOTH", "total", "1", "withheld", "1", "people.0.nhsNumber", current, "people.0.unconfirmed", "")
+		s.recall("lot=HIS", "total", "0", "withheld", "1")
+	})
 }

@@ -27,6 +27,9 @@ type Administration struct {
 	Organisation string
 	// Device is the GTIN of an implant, as 14 digits. Serial is its serial number, and Removed the date of its removal.
 	Device, Serial, Removed string
+	// Unconfirmed means that the record was kept out of its patient's record, because it may be about another person. A
+	// new identity does not copy it.
+	Unconfirmed bool
 }
 
 // AdministrationsFunc extracts the products given from a record. It must be pure and fast, because every node calls it for every

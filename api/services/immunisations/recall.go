@@ -15,7 +15,7 @@ func Administrations(rec record.Record) []service.Administration {
 	if err != nil || s.deleted || isPlaceholder(rec.Key.Subject) { // a recall lists NHS numbers
 		return nil
 	}
-	dose := service.Administration{When: s.occurrence}
+	dose := service.Administration{When: s.occurrence, Unconfirmed: s.withheld}
 	gjson.ParseBytes(rec.Body).ForEach(func(member, value gjson.Result) bool {
 		switch member.Str {
 		case "lotNumber":

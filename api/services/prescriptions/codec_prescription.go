@@ -3,6 +3,7 @@ package prescriptions
 import (
 	"bytes"
 	"math"
+	"slices"
 )
 
 // maxLog limits the log to MaxChanges entries from messages, plus a few from timers for each issue.
@@ -18,10 +19,10 @@ func (p *Prescription) code(c *coder) {
 	c.timestamp(&p.Deleted)
 }
 
-// codeForSupplies decodes what [Supplies] needs. That includes the log only if the prescription is deleted. Otherwise the
-// record ends in a zero byte, which no other timestamp does.
+// codeForSupplies decodes what [Supplies] needs. That includes the log only if the prescription is deleted or may be
+// withheld. If it is not deleted, the record ends in a zero byte, which no other timestamp does.
 func (p *Prescription) codeForSupplies(c *coder) {
-	if !bytes.HasSuffix(c.data, []byte{0}) {
+	if !bytes.HasSuffix(c.data, []byte{0}) || slices.Contains(c.texts, reasonWithheld) {
 		p.code(c)
 		return
 	}

@@ -10,6 +10,36 @@ import (
 	"vertebra/storage/record"
 )
 
+func TestOnlyAWithheldOrderKeepsItsSuppliesWhenItIsRetired(t *testing.T) {
+	s := newFakeShards(t)
+	o := acute(1, s.now)
+	must2(t)(s.service().Notify(background, s.notice(o, s.give(o), Active, ItemDispensed, ItemPartial), none))
+	for _, c := range []struct {
+		withheld, retired bool
+		supplies          int
+	}{{false, false, 2}, {false, true, 0}, {true, false, 2}, {true, true, 2}} {
+		p, err := parse(s.Records[o.ID.key(patient)])
+		if err != nil {
+			t.Fatal(err)
+		}
+		if c.withheld {
+			p.Changes[0].Reason = reasonWithheld
+		}
+		if c.retired {
+			p.Deleted = s.now
+			p.Changes = append(p.Changes, Change{Event: EventDelete, Reason: reasonRetired})
+		}
+		body, err := encode(p.code)
+		if err != nil {
+			t.Fatal(err)
+		}
+		all := Supplies(record.Record{Body: body})
+		if len(all) != c.supplies || len(all) > 0 && all[0].Withheld != c.withheld {
+			t.Errorf("%+v: the supplies are %+v", c, all)
+		}
+	}
+}
+
 // FuzzRecord checks that decoding never panics, and that a decoded record survives a round trip.
 func FuzzRecord(f *testing.F) {
 	s := newFakeShards(f)
@@ -40,8 +70,11 @@ func FuzzRecord(f *testing.F) {
 		}
 		audit(p)
 		brief, err := parseWith(record.Record{Body: body}, (*Prescription).codeForSupplies)
-		if err != nil || brief.isRetired() != p.isRetired() || !reflect.DeepEqual(brief.Issues, p.Issues) {
-			t.Fatalf("read otherwise for its supplies: %v", err)
+		if err != nil {
+			t.Fatalf("not read for its supplies: %v", err)
+		}
+		if brief.isRetired() != p.isRetired() || brief.IsWithheld() != p.IsWithheld() || !reflect.DeepEqual(brief.Issues, p.Issues) {
+			t.Fatal("read otherwise for its supplies")
 		}
 		again, err := encode(p.code)
 		if err != nil {

@@ -276,7 +276,7 @@ func ReleaseWithheld(ctx context.Context, store service.Store, n fhir.Number, ap
 const reasonRetired = "retired"
 
 // Retire is the service.EndFunc that deletes the originals, so that no message or tracker finds them and no recall counts
-// them. They keep their signatures, and are purged like other deleted prescriptions.
+// them beside their copies. They keep their signatures, and are purged like other deleted prescriptions.
 //
 // Guard: the number's lock, which the caller reads, was written with the fence that rejects new records.
 func Retire(tx *txn.Tx, now time.Time) (more bool, err error) {

@@ -23,6 +23,8 @@ type Supply struct {
 	Ordered  string
 	At       time.Time
 	Pharmacy string
+	// Withheld is set if the prescription is; see [Prescription.IsWithheld].
+	Withheld bool
 }
 
 // codePacks describes a record's attributes, which hold the packs of each notification. They are outside the body so
@@ -78,7 +80,8 @@ func Supplies(rec record.Record) (all []Supply) {
 	if err != nil {
 		return nil // vertebra check reports it
 	}
-	if p.isRetired() {
+	withheld := p.IsWithheld()
+	if p.isRetired() && !withheld { // a withheld order has no copy
 		return nil
 	}
 	for _, issue := range p.Issues {
@@ -92,7 +95,7 @@ func Supplies(rec record.Record) (all []Supply) {
 					packs = n.packs[place]
 				}
 				for _, pack := range packs {
-					all = append(all, Supply{pack, p.Items[place].Code, n.HandedOver, issue.Dispenser.Organisation})
+					all = append(all, Supply{pack, p.Items[place].Code, n.HandedOver, issue.Dispenser.Organisation, withheld})
 				}
 			}
 		}

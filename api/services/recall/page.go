@@ -23,12 +23,12 @@ type hit struct {
 	// security is the strictest label along the chain of merges, or 0 if the number is not merged.
 	security people.Security
 	withheld bool
-	// carried means that the record has a copy under the patient's new identity, which the recall finds instead.
+	// carried means that each matching dose has a copy under the patient's new identity, which the recall finds instead.
 	carried bool
 }
 
 // recipients groups the hits by patient, in the order of the surviving NHS numbers.
-func (s *server) recipients(ctx context.Context, found service.SearchResult) (all [][]hit, err error) {
+func (s *server) recipients(ctx context.Context, found service.SearchResult, q criteria) (all [][]hit, err error) {
 	hits := make([]hit, len(found.Matches))
 	var unusual []*hit
 	for i, m := range found.Matches {
@@ -39,7 +39,14 @@ func (s *server) recipients(ctx context.Context, found service.SearchResult) (al
 		}
 	}
 	err = service.Parallel(ctx, len(unusual), maxConcurrentReads, func(ctx context.Context, i int) error {
-		return unusual[i].resolve(ctx, found.View)
+		h := unusual[i]
+		err := h.resolve(ctx, found.View)
+		if err != nil || !h.carried {
+			return err
+		}
+		return found.View(ctx, record.Subject(h.under), func(r record.Reader) error {
+			return s.eachDose(r, h.under, q, func(g service.Administration) { h.carried = h.carried && !g.Unconfirmed })
+		})
 	})
 	hits = slices.DeleteFunc(hits, func(h hit) bool { return h.carried })
 	slices.SortFunc(hits, func(a, b hit) int {
@@ -92,20 +99,60 @@ type recipient struct {
 	Removed string `json:"removed,omitempty"`
 	// Withheld marks a patient whom only the back office may see.
 	Withheld bool `json:"withheld,omitempty"`
+	// Unconfirmed is "some" or "all" if another person may have received those of the matching doses.
+	Unconfirmed string `json:"unconfirmed,omitempty"`
+}
+
+// matchingDoses sums up the doses that a recall finds under a patient's numbers.
+type matchingDoses struct {
+	// shown is the latest confirmed dose, or else the latest.
+	shown                  service.Administration
+	confirmed, unconfirmed bool
+	// removed is the latest removal, and inPlace is set if any product has not been removed.
+	removed string
+	inPlace bool
+}
+
+func (m *matchingDoses) add(g service.Administration) {
+	isLatest := !isBefore(timeOf(g), timeOf(m.shown))
+	if g.Unconfirmed {
+		m.unconfirmed = true
+		if isLatest && !m.confirmed {
+			m.shown = g
+		}
+	} else {
+		if isLatest || !m.confirmed {
+			m.shown = g
+		}
+		m.confirmed = true
+	}
+	m.removed = max(m.removed, g.Removed)
+	m.inPlace = m.inPlace || g.Removed == ""
+}
+
+// describeIn sets the fields of an entry that depend on the doses.
+func (m *matchingDoses) describeIn(one *recipient, q criteria) {
+	one.When, one.Code, one.Lot, one.Organisation = timeOf(m.shown), q.code, m.shown.Lot, m.shown.Organisation
+	if codes := codesOf(m.shown); q.code == "" && len(codes) > 0 {
+		one.Code = codes[0]
+	}
+	one.Code = cmp.Or(m.shown.Device, one.Code)
+	if !m.inPlace {
+		one.Removed = m.removed
+	}
+	switch {
+	case m.unconfirmed && m.confirmed:
+		one.Unconfirmed = "some"
+	case m.unconfirmed:
+		one.Unconfirmed = "all"
+	}
 }
 
 // describe returns a patient's entry, with their latest matching dose.
 func (s *server) describe(ctx context.Context, look people.ViewFunc, q criteria, person []hit) (recipient, error) {
 	one := recipient{Number: person[0].number, Withheld: isWithheld(person)}
 	var security people.Security
-	var last service.Administration
-	allRemoved := true
-	note := func(g service.Administration) {
-		if !isBefore(timeOf(g), timeOf(last)) {
-			last = g
-		}
-		allRemoved, one.Removed = allRemoved && g.Removed != "", max(one.Removed, g.Removed)
-	}
+	var doses matchingDoses
 	err := look(ctx, record.Subject(one.Number), func(r record.Reader) error {
 		patient, known, err := r.Get(people.Key(one.Number))
 		if err != nil {
@@ -119,21 +166,16 @@ func (s *server) describe(ctx context.Context, look people.ViewFunc, q criteria,
 		}
 		for _, h := range person {
 			security = security.Stricter(h.security)
-			err := look.WithView(r, one.Number)(ctx, record.Subject(h.under), func(r record.Reader) error { return s.eachDose(r, h.under, q, note) })
+			err := look.WithView(r, one.Number)(ctx, record.Subject(h.under), func(r record.Reader) error {
+				return s.eachDose(r, h.under, q, doses.add)
+			})
 			if err != nil {
 				return err
 			}
 		}
 		return nil
 	})
-	one.When, one.Code, one.Lot, one.Organisation = timeOf(last), q.code, last.Lot, last.Organisation
-	if codes := codesOf(last); q.code == "" && len(codes) > 0 {
-		one.Code = codes[0]
-	}
-	one.Code = cmp.Or(last.Device, one.Code)
-	if !allRemoved {
-		one.Removed = ""
-	}
+	doses.describeIn(&one, q)
 	if one.Withheld || security.Stricter(people.Unrestricted) != people.Unrestricted {
 		one.Organisation, one.Practice = "", ""
 	}

@@ -135,7 +135,7 @@ func (s *server) FindRecipients(ctx context.Context, r *vertebrav1.FindRecipient
 		case err != nil:
 			return fhir.Response{}, err
 		}
-		listed, err := s.recipients(ctx, found)
+		listed, err := s.recipients(ctx, found, asked.criteria)
 		if err != nil {
 			return fhir.Response{}, err
 		}

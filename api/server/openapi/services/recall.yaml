@@ -21,6 +21,7 @@ schemas:
             practice: {type: string}
             removed: {type: string}
             withheld: {type: boolean}
+            unconfirmed: {type: string, description: 'Another person may have received "some" or "all" of the matching doses.'}
       next: {type: string}
 examples:
   - {name: recall-lot, summary: Everybody who was given a lot, operation: FindRecipients, as: app:recall, parameters: {lot: LOT-7731}}

@@ -19,6 +19,7 @@ func Administrations(rec record.Record) (all []service.Administration) {
 	for _, s := range supplies {
 		all = append(all, service.Administration{
 			Codes: []string{s.Code, s.Ordered}, Lot: s.Lot, When: britishDateTime(s.At), Organisation: s.Pharmacy,
+			Unconfirmed: s.Withheld,
 		})
 	}
 	return all
