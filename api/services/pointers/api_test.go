@@ -256,10 +256,10 @@ func TestServerIDs(t *testing.T) {
 		if got := s.call(t, producing("Y05868", "GET", "/DocumentReference/"+id, "")); got.at("id") != id {
 			t.Errorf("%s: %s", id, got.text)
 		}
-		before := len(s.Records)
+		before := s.countRecords()
 		s.call(t, producing("Y05868", "DELETE", "/DocumentReference/"+id, "")).succeeded(t, 200, "RESOURCE_DELETED")
-		if len(s.Records) != before-2 {
-			t.Errorf("%d records left of %d", len(s.Records), before)
+		if s.countRecords() != before-2 {
+			t.Errorf("%d records left of %d", s.countRecords(), before)
 		}
 	}
 }

@@ -64,6 +64,7 @@ func (d *Deletion) delete(tx *txn.Tx) (err error) {
 		return err
 	}
 	tx.SetOutcome(d.request, d.outcome())
+	d.gone.leaveReceipt(tx)
 	return withdraw(tx, d.gone)
 }
 

@@ -95,8 +95,8 @@ func TestSupersede(t *testing.T) {
 					t.Error("the new pointer is not there")
 				}
 				// Each pointer has exactly two records: itself and its alias.
-				if want := 2 * (1 + len(strings.Fields(c.remain))); len(s.Records) != want {
-					t.Errorf("%d records, want %d", len(s.Records), want)
+				if want := 2 * (1 + len(strings.Fields(c.remain))); s.countRecords() != want {
+					t.Errorf("%d records, want %d", s.countRecords(), want)
 				}
 			})
 		}
@@ -187,8 +187,8 @@ func TestDelete(t *testing.T) {
 	s.call(t, producing("", "DELETE", "/DocumentReference/Y05868-1", "").with("Y05868")).succeeded(t, 200, "RESOURCE_DELETED")
 	s.call(t, producing("Y05868", "DELETE", "/DocumentReference/Y05868-1", "")).refused(t, absent)
 	s.call(t, consuming("X26", "GET", "/DocumentReference/Y05868-1", "")).refused(t, absent)
-	if len(s.Records) != 1 { // the permission
-		t.Errorf("%d records are left", len(s.Records))
+	if s.countRecords() != 1 { // the permission
+		t.Errorf("%d records are left", s.countRecords())
 	}
 	s.put(t, "Y05868", "Y05868-1", grace)
 	if len(s.there(t, "Y05868-1")) != 1 {
@@ -208,8 +208,8 @@ func TestDeleteOfRecreatedPointer(t *testing.T) {
 	if a, err := s.run(late); err != nil || a.Status != 200 {
 		t.Errorf("%d %v", a.Status, err)
 	}
-	if len(s.Records) != 0 {
-		t.Errorf("%d records are left", len(s.Records))
+	if s.countRecords() != 0 {
+		t.Errorf("%d records are left", s.countRecords())
 	}
 }
 

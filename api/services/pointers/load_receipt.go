@@ -20,6 +20,15 @@ func (d Draft) putReceipt(tx *txn.Tx, version uint64) {
 	tx.Put(record.Write{Key: receiptKey(d.Person, d.ID), Version: version})
 }
 
+// leaveReceipt gives a receipt to a pointer that is being deleted, if it has none because a producer or release 0.10
+// stored it. A load's file may have it all the same.
+func (p storedPointer) leaveReceipt(tx *txn.Tx) {
+	key := receiptKey(p.record.Key.Subject, ID(p.record.Key.Rest))
+	if tx.Version(key) == 0 {
+		tx.Put(record.Write{Key: key, Version: p.attempt.Version()})
+	}
+}
+
 // changedByProducer reports whether anything but a load has changed the pointer since it was created or loaded.
 func (p storedPointer) changedByProducer(tx *txn.Tx) bool {
 	loaded := tx.Version(receiptKey(p.record.Key.Subject, ID(p.record.Key.Rest)))
@@ -44,7 +53,7 @@ func (d Draft) rejectRemoved(tx *txn.Tx) error {
 	if tx.Version(receiptKey(d.Person, d.ID)) != 0 {
 		return changedSinceLoad()
 	}
-	// A pointer that a producer or release 0.10 stored has no receipt, so its successor is the only evidence.
+	// A supersession leaves no receipt, so without an earlier one the successor is the only evidence.
 	superseded, err := d.hasSuccessor(tx.Untracked(), d.Person)
 	if err != nil {
 		return err

@@ -2,6 +2,7 @@ package pointers_test
 
 import (
 	"errors"
+	"strings"
 	"testing"
 
 	"vertebra/api/fhir"
@@ -19,6 +20,16 @@ func (s *service) load(t *testing.T, body string) (fhir.Response, error) {
 		t.Fatal(err)
 	}
 	return s.run(pointers.NewLoad(d, making, s.now))
+}
+
+// countRecords returns the number of stored records, without the receipts that outlive a pointer.
+func (s *service) countRecords() (count int) {
+	for key := range s.Records {
+		if !strings.HasPrefix(key.Rest, "loaded/") {
+			count++
+		}
+	}
+	return count
 }
 
 // A load does not undo a producer's later change, whether it repeats its line or changes it.
@@ -41,6 +52,7 @@ func TestLoadKeepsAProducersChanges(t *testing.T) {
 		"superseded":               {true, []request{supersede(first, "Y05868-2")}},
 		"superseded twice":         {true, []request{supersede(first, "Y05868-2"), supersede("Y05868-2", "Y05868-3")}},
 		"updated, never loaded":    {false, []request{create(line), update}},
+		"deleted, never loaded":    {false, []request{create(line), remove}},
 		"superseded, never loaded": {false, []request{create(line), supersede(first, "Y05868-2")}},
 	} {
 		t.Run(name, func(t *testing.T) {
