@@ -32,7 +32,9 @@ func CheckData(ctx context.Context, data string, keys *sealed.Keyring) (_ CheckR
 	if err != nil {
 		return CheckReport{}, err
 	}
-	node, err := cluster.Start(ctx, api.NewNode().ConfigureSearch(cluster.Config{NodeID: belongs.Node, Dir: data, Keys: keys}))
+	// Without the hold, the node would complete an upgrade, and the previous release could no longer open the directory.
+	config := cluster.Config{NodeID: belongs.Node, Dir: data, Keys: keys, HoldVersion: true}
+	node, err := cluster.Start(ctx, api.NewNode().ConfigureSearch(config))
 	if err != nil {
 		return CheckReport{}, err
 	}
