@@ -1,10 +1,12 @@
 package cluster_test
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"vertebra/cluster"
 	"vertebra/cluster/base"
@@ -69,6 +71,48 @@ func TestHeldVersionAllowsRollbackUntilFinalised(t *testing.T) {
 		if err := <-nodes[2].Failed(); !errors.Is(err, base.ErrTooOld) {
 			t.Errorf("rolling back after finalising: %v", err)
 		}
+	})
+}
+
+// A node that has just failed still counts as running, so finalising begins but cannot end.
+func TestUnfinishedFinalisingDoesNotOutliveARollback(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
+		nodes := StartCluster(t, 3, previousRelease)
+		untilWriting(t, nodes, versions.Oldest)
+		start := func(i int, release func(*cluster.Config)) {
+			nodes[i] = restart(t, nodes[i], release, []*cluster.Node{nodes[(i+1)%3]})
+			AwaitReady(t, nodes[i])
+		}
+		replace := func(release func(*cluster.Config), which ...int) {
+			for _, i := range which {
+				CloseNode(t, nodes[i])
+				start(i, release)
+			}
+		}
+		replace(holdingVersion, 0, 1, 2)
+		awaitProblem(t, nodes[0], placement.Note, "by n1, n2, n3, so")
+		PinLeader(t, nodes, 0, "n1")
+
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		cluster.Kill(nodes[2])
+		_, err := nodes[0].Control().Versions.Finalise(ctx)
+		if err == nil || !strings.Contains(err.Error(), "these nodes respond: n3") {
+			t.Fatalf("finalising without n3: %v", err)
+		}
+		awaitProblem(t, nodes[0], placement.Note, "these nodes respond: n3")
+
+		start(2, previousRelease)
+		replace(previousRelease, 0, 1)
+		replace(holdingVersion, 0, 1, 2)
+		awaitProblem(t, nodes[0], placement.Note, "by n1, n2, n3, so the upgrade can be rolled back")
+		untilWriting(t, nodes, versions.Oldest)
+
+		RetryUntilLeader(t, func() error {
+			_, err := nodes[0].Control().Versions.Finalise(t.Context())
+			return err
+		})
+		untilWriting(t, nodes, versions.Newest)
 	})
 }
 

@@ -26,6 +26,8 @@ type registration struct {
 	fatal     *fatalError
 
 	records recordStore
+	// hasVersion is set once this process has registered its version.
+	hasVersion bool
 }
 
 func newRegistration(
@@ -119,9 +121,10 @@ func (r *registration) register(ctx context.Context) error {
 		// This fails with ErrTooOld if the release does not support the cluster version.
 		id := r.startup.identity.Node
 		_, err = r.records.Update(ctx, versionKey(id).Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
-			err = r.versions.register(&m, v, id)
+			err = r.versions.register(&m, v, id, !r.hasVersion)
 			return m, err
 		})
+		r.hasVersion = r.hasVersion || err == nil
 	}
 	if errors.Is(err, base.ErrRemoved) || errors.Is(err, base.ErrTooOld) {
 		r.fatal.report(err)

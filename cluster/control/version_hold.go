@@ -24,7 +24,8 @@ import (
 // replace it. It stores what it could register in a separate record, which older releases ignore.
 //
 // Finalise only stores a permission. Each node then raises its own registration, so the cluster version never exceeds
-// what a running release supports, even if a node is rolled back at the same moment.
+// what a running release supports, even if a node is rolled back at the same moment. A holding node that starts before
+// all have done so withdraws the permission, which would otherwise outlive a rollback and end the next attempt's hold.
 //
 // Its state is in the control group, so it is immutable and safe for concurrent use.
 type Versions struct {
@@ -91,10 +92,11 @@ func (d *Directory) applyHold(key record.Key, body []byte) error {
 }
 
 // register adds this node's version to m. It returns ErrTooOld if the release does not support the cluster version.
-func (c *Versions) register(m *record.Mutation, v record.Reader, id string) error {
+// starting is set until this process has registered once.
+func (c *Versions) register(m *record.Mutation, v record.Reader, id string, starting bool) error {
 	version := c.supports
 	if c.hold {
-		limit, err := c.heldAt(v)
+		limit, err := c.heldAt(m, v, starting)
 		if err != nil {
 			return err
 		}
@@ -115,8 +117,9 @@ func (c *Versions) register(m *record.Mutation, v record.Reader, id string) erro
 }
 
 // heldAt returns the highest version that a holding node may register. It ignores nodes that have never registered, so
-// that a new cluster starts at its release's version.
-func (c *Versions) heldAt(v record.Reader) (int, error) {
+// that a new cluster starts at its release's version. For a starting node, it adds to m the withdrawal of a permission
+// that has not taken effect.
+func (c *Versions) heldAt(m *record.Mutation, v record.Reader, starting bool) (int, error) {
 	lowest := c.supports
 	for _, n := range c.directory.Load().Nodes {
 		stored, found, err := v.Get(versionKey(n.ID))
@@ -127,8 +130,16 @@ func (c *Versions) heldAt(v record.Reader) (int, error) {
 			lowest = min(lowest, decodeVersion(stored.Body))
 		}
 	}
+	lowest = max(lowest, versions.Oldest)
 	finalised, _, err := v.Get(finalisedKey())
-	return max(lowest, decodeVersion(finalised.Body), versions.Oldest), err
+	if err != nil {
+		return 0, err
+	}
+	permitted := decodeVersion(finalised.Body)
+	if starting && min(permitted, c.supports) > lowest {
+		return lowest, changeRecord(m, v, finalisedKey(), setVersion(lowest))
+	}
+	return max(lowest, permitted), nil
 }
 
 // raiseIsDue reports whether the operator has permitted a higher version than this node has registered.
@@ -164,9 +175,18 @@ func (c *Versions) problems() []placement.Problem {
 	if len(holders) == 0 {
 		return nil
 	}
+	if e.finalised > e.Version {
+		return []placement.Problem{{Severity: placement.Note, Text: e.describeFinalising(e.finalised)}}
+	}
 	return []placement.Problem{{Severity: placement.Note, Text: fmt.Sprintf(
 		"the cluster version is held at %d by %s, so the upgrade can be rolled back: new features start after vertebra cluster finalise",
 		e.Version, strings.Join(slices.Sorted(maps.Keys(holders)), ", "))}}
+}
+
+// describeFinalising explains why the cluster version has not yet risen to the one that the operator has permitted.
+func (e *ClusterState) describeFinalising(permitted int) string {
+	return "the rollback window ends as soon as these nodes respond: " + e.nodesBefore(permitted) +
+		"; if a node restarts first, the version stays held until you finalise again"
 }
 
 // Finalise ends the rollback window, and returns the cluster version once it has risen. It returns a [base.RefusedError]
@@ -195,8 +215,7 @@ func (c *Versions) Finalise(ctx context.Context) (int, error) {
 	})
 	for err == nil && c.directory.Version() < target {
 		if !pacing.SleepOn(ctx, c.clock, planSoon) {
-			err = errors.Join(ctx.Err(), fmt.Errorf("the upgrade is finalised, and takes effect when these nodes respond: %s",
-				c.directory.Load().nodesBefore(target)))
+			err = errors.Join(ctx.Err(), errors.New(c.directory.Load().describeFinalising(target)))
 		}
 	}
 	return target, err
