@@ -12,8 +12,8 @@ type Document struct {
 	Content []byte
 }
 
-// FirstUsedSlot returns the first slot with from <= slot < end in which the store may have a record, or else end. It lets
-// a walk over a small shard skip its many empty slots.
+// FirstUsedSlot returns the first slot with from <= slot < end in which the store may have a record, or else end.
+// It lets a walk over a small shard skip its many empty slots.
 func (v *View) FirstUsedSlot(from, end record.Slot) (record.Slot, error) {
 	for kv, err := range v.scan(span{low: appendSlot(nil, from), high: appendSlot(nil, end)}) {
 		if err != nil {

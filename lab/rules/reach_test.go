@@ -43,7 +43,7 @@ func pathTo(goal string, from types.Type, seen map[types.Type]bool) string {
 	return ""
 }
 
-// partsOf returns what the compiler reads together with a type.
+// partsOf returns the parts of a type that the compiler reads with it.
 func partsOf(of types.Type) (parts []types.Object) {
 	add := func(unnamed types.Type) { parts = append(parts, types.NewVar(token.NoPos, nil, "", unnamed)) }
 	switch of := types.Unalias(of).(type) {
@@ -91,7 +91,8 @@ func TestStorageHidesPebblesDatabase(t *testing.T) {
 			continue
 		}
 		if path := pathTo(pebble.path+".DB", scope.Lookup(name).Type(), seen); path != "" {
-			t.Errorf("storage.%s -> %s: use an interface of storage/handles.go, or a function instead of a method", name, path)
+			t.Errorf("storage.%s -> %s: use an interface of storage/handles.go, or a function instead of a method",
+				name, path)
 		}
 	}
 }

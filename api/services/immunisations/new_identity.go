@@ -96,7 +96,7 @@ func releaseVaccinations(ctx context.Context, store service.Store, n fhir.Number
 }
 
 // retireVaccinations marks the originals as deleted, without a signal. A recall would otherwise count the former
-// identity as a second, withheld patient. A withheld dose stays, because it has no copy and somebody has received it.
+// identity as a second, withheld patient. A withheld dose stays, because it was given but has no copy.
 //
 // Guard: the number's lock, which the caller reads, was written with the fence that rejects new records.
 func retireVaccinations(tx *txn.Tx, _ time.Time) (more bool, err error) {

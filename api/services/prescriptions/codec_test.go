@@ -73,7 +73,8 @@ func FuzzRecord(f *testing.F) {
 		if err != nil {
 			t.Fatalf("not read for its supplies: %v", err)
 		}
-		if brief.isRetired() != p.isRetired() || brief.IsWithheld() != p.IsWithheld() || !reflect.DeepEqual(brief.Issues, p.Issues) {
+		sameMarks := brief.isRetired() == p.isRetired() && brief.IsWithheld() == p.IsWithheld()
+		if !sameMarks || !reflect.DeepEqual(brief.Issues, p.Issues) {
 			t.Fatal("read otherwise for its supplies")
 		}
 		again, err := encode(p.code)

@@ -95,7 +95,10 @@ func Supplies(rec record.Record) (all []Supply) {
 					packs = n.packs[place]
 				}
 				for _, pack := range packs {
-					all = append(all, Supply{pack, p.Items[place].Code, n.HandedOver, issue.Dispenser.Organisation, withheld})
+					all = append(all, Supply{
+						Pack: pack, Ordered: p.Items[place].Code, At: n.HandedOver,
+						Pharmacy: issue.Dispenser.Organisation, Withheld: withheld,
+					})
 				}
 			}
 		}

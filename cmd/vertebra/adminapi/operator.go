@@ -150,7 +150,8 @@ func (c *Client) send(ctx context.Context, method, path string, body any) (*http
 	case bytes.Contains(text, []byte("HTTP request to an HTTPS server")):
 		failed.Text = fmt.Sprintf("%s requires TLS: if it is a node's admin port, set --certs to a directory with an operator's certificate", resp.Request.URL.Host)
 	case failed.Text == "":
-		failed.Text = fmt.Sprintf("%s returned %s: is it the admin port of a node of this release?", resp.Request.URL.Host, resp.Status)
+		failed.Text = fmt.Sprintf("%s returned %s: is it the admin port of a node of this release?",
+			resp.Request.URL.Host, resp.Status)
 	}
 	return nil, failed
 }
