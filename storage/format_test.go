@@ -30,7 +30,7 @@ func TestFormatWaitsForAllNodes(t *testing.T) {
 		must(t, err)
 		table, err := stripChecksum(part)
 		must(t, err)
-		reader, err := sstable.NewMemReader(table, r.store.tables.MakeReaderOptions())
+		reader, err := sstable.NewMemReader(table, optionsOf(r.store.tables).MakeReaderOptions())
 		must(t, err)
 		if got, err := reader.TableFormat(); err != nil || got != want.MaxTableFormat() {
 			t.Errorf("%s: parts in table format %v, want %v; %v", when, got, want.MaxTableFormat(), err)

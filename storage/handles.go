@@ -5,12 +5,11 @@ import (
 	"io"
 
 	"github.com/cockroachdb/pebble/v2"
-	"github.com/cockroachdb/pebble/v2/sstable"
 )
 
-// Go compiles Pebble's generic code again in every package that can reach a *pebble.DB, through a field or a method's
-// signature of a type that it names. That takes about two seconds each time. So the exported types hold Pebble's
-// objects through the interfaces below, which omit the methods that would lead to that type.
+// Go compiles Pebble's generic code again in every package that can reach its database or its cache, through a field or
+// a method's signature of a type that it names. That takes about three seconds each time. So the exported types hold
+// Pebble's objects through the interfaces below, which omit the methods that would lead there.
 
 // keyReader is a [pebble.Reader]. See [openIterator].
 type keyReader interface {
@@ -60,14 +59,14 @@ type iterator interface {
 	Close() error
 }
 
-// tableOptions is a [*pebble.Options], for reading and writing tables directly.
-type tableOptions interface {
-	MakeReaderOptions() sstable.ReaderOptions
-	MakeWriterOptions(level int, format sstable.TableFormat) sstable.WriterOptions
-}
+// tableOptions is a [*pebble.Options], for reading and writing tables directly. See [optionsOf].
+type tableOptions interface{ EnsureDefaults() }
 
 // pebbleOf returns a database with all its methods, to start a batch or a snapshot.
 func pebbleOf(db database) *pebble.DB { return db.(*pebble.DB) }
+
+// optionsOf returns table options with all their methods.
+func optionsOf(o tableOptions) *pebble.Options { return o.(*pebble.Options) }
 
 // openIterator returns a new iterator of r. It is nil if there is an error.
 func openIterator(r keyReader, o *pebble.IterOptions) (iterator, error) {

@@ -163,7 +163,7 @@ func (l *Layers) readMeta(tables []listedTable) (shardMeta, error) {
 		}
 		var value []byte
 		var deleted bool
-		err := l.read(table, func(file *tableFile) error {
+		err := readTable(l.shard.store, table, func(file *tableFile) error {
 			deletions, err := file.rangeDeletions(key)
 			if err != nil {
 				return err
@@ -194,7 +194,7 @@ func (l *Layers) addPart(table listedTable, s span) error {
 		return nil
 	}
 	if !s.contains(table.span()) {
-		err := l.read(table, func(file *tableFile) (err error) {
+		err := readTable(l.shard.store, table, func(file *tableFile) (err error) {
 			size, err = file.bytesIn(cut)
 			return err
 		})
@@ -214,12 +214,11 @@ func (l *Layers) addPart(table listedTable, s span) error {
 	return nil
 }
 
-// read opens a table for use. If the table turns out to be corrupt, it reports that as any other read of the store
+// readTable opens a table for use. If the table turns out to be corrupt, it reports that as any other read of the store
 // would, and returns a [DamageError].
-func (l *Layers) read(table listedTable, use func(*tableFile) error) error {
-	store := l.shard.store
+func readTable(store *Store, table listedTable, use func(*tableFile) error) error {
 	path := store.fs.PathJoin(store.dir, StateDir, fmt.Sprintf("%06d.sst", uint64(table.BackingSSTNum)))
-	file, err := store.openTable(path)
+	file, err := openTable(store, path)
 	if err == nil {
 		err = errors.Join(use(file), file.Close())
 	}

@@ -26,7 +26,7 @@ func (l *Layers) WritePart(number int, send func(piece []byte) error) error {
 		}
 		return nil
 	}
-	err := l.read(table, func(file *tableFile) error {
+	err := readTable(l.shard.store, table, func(file *tableFile) error {
 		whole, err := canSendWhole(table, file, part.span())
 		if err != nil {
 			return err
@@ -34,7 +34,7 @@ func (l *Layers) WritePart(number int, send func(piece []byte) error) error {
 		if whole {
 			return file.readVerified(sendSummed)
 		}
-		return l.rewrite(file, table.level, part.span(), sendSummed)
+		return sendRewritten(l.shard.store, file, table.level, part.span(), sendSummed)
 	})
 	if err != nil {
 		return err
@@ -58,15 +58,14 @@ func canSendWhole(table listedTable, file *tableFile, part span) (bool, error) {
 	return len(keys) > 0 && keys[0].SeqNum() == 0, err
 }
 
-// rewrite sends a new table that has the same effect on a span as the given one, and no sequence numbers. It keeps
-// deletions, because they hide the keys of lower layers.
-func (l *Layers) rewrite(file *tableFile, level int, s span, send func(piece []byte) error) error {
+// sendRewritten sends a new table that has the same effect on a span as the given one, and no sequence numbers. It
+// keeps deletions, because they hide the keys of lower layers.
+func sendRewritten(store *Store, file *tableFile, level int, s span, send func(piece []byte) error) error {
 	deletions, err := file.rangeDeletions(s)
 	if err != nil {
 		return err
 	}
-	store := l.shard.store
-	options := store.tables.MakeWriterOptions(level, store.state.FormatMajorVersion().MaxTableFormat())
+	options := optionsOf(store.tables).MakeWriterOptions(level, store.state.FormatMajorVersion().MaxTableFormat())
 	options.DisableValueBlocks = true    // see valuesInPlace
 	options.WritingToLowestLevel = false // readers would skip the deletions
 	var out tableStream

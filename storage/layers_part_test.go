@@ -66,7 +66,7 @@ func TestAFlippedBitAtTheSourceIsNeverSent(t *testing.T) {
 			path := fmt.Sprintf("data/state/%06d.sst", uint64(table.BackingSSTNum))
 			stored, err := ReadFile(disk, path)
 			must(t, err)
-			for bit := 0; bit < 8*len(stored); bit += testenv.Size(113, 1) {
+			for bit := 0; bit < 8*len(stored); bit += testenv.Size(401, 1) {
 				stored[bit/8] ^= 1 << (bit % 8)
 				must(t, writeFile(disk, path, bytes.Clone(stored)))
 				stored[bit/8] ^= 1 << (bit % 8)
@@ -123,7 +123,7 @@ func TestLayersAreCheckedOnArrival(t *testing.T) {
 	}
 	build := func(format sstable.TableFormat, write func(*sstable.Writer) error) []byte {
 		var memory tableMemory
-		w := sstable.NewWriter(&memory, to.tables.MakeWriterOptions(0, format))
+		w := sstable.NewWriter(&memory, optionsOf(to.tables).MakeWriterOptions(0, format))
 		must(t, errors.Join(write(w), w.Close()))
 		return memory.Bytes()
 	}

@@ -184,7 +184,7 @@ func (k *tableKinds) count(t *testing.T, s *Shard) {
 	defer func() { must(t, layers.Close()) }()
 	k.highestLayer = max(k.highestLayer, len(stackLayers(m.Parts)))
 	for n, table := range layers.tables {
-		must(t, layers.read(table, func(file *tableFile) error {
+		must(t, readTable(layers.shard.store, table, func(file *tableFile) error {
 			whole, err := canSendWhole(table, file, m.Parts[n].span())
 			switch {
 			case whole:

@@ -80,9 +80,9 @@ func (s *Store) scrubTable(ctx context.Context, folder, path string, pace func(c
 	if err != nil {
 		return errors.Join(err, f.Close())
 	}
-	options := s.tables.MakeReaderOptions()
+	options := optionsOf(s.tables).MakeReaderOptions()
 	if folder == LogDir {
-		options = s.logTables.MakeReaderOptions()
+		options = optionsOf(s.logTables).MakeReaderOptions()
 	}
 	table, err := sstable.NewReader(ctx, readable, options)
 	if err != nil {

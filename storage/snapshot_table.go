@@ -47,7 +47,7 @@ func newTableWriter(s *Store, replaces span) *tableWriter {
 // newOpenTableWriter returns a writer whose span is not yet known. The caller must call replace once, before close.
 func newOpenTableWriter(tables tableOptions, format pebble.FormatMajorVersion) *tableWriter {
 	t := &tableWriter{}
-	o := tables.MakeWriterOptions(lowestLevel, format.MaxTableFormat())
+	o := optionsOf(tables).MakeWriterOptions(lowestLevel, format.MaxTableFormat())
 	o.DisableValueBlocks = true // see valuesInPlace
 	t.w = sstable.NewWriter(&t.memory, o)
 	return t
@@ -102,7 +102,7 @@ func stripChecksum(part []byte) ([]byte, error) {
 // also compares the contents with the manifest.
 func (i *Importer) checkTable(path string, number int, records bool, pace func(bytes int) error) (err error) {
 	m, part := &i.manifest, &i.manifest.Parts[number]
-	table, err := i.store.openTable(path)
+	table, err := openTable(i.store, path)
 	if err != nil {
 		return err
 	}
@@ -126,11 +126,11 @@ func (i *Importer) checkTable(path string, number int, records bool, pace func(b
 	if !records {
 		return nil
 	}
-	return m.checkRecords(table, part, pace)
+	return checkRecords(m, table, part, pace)
 }
 
 // checkRecords compares the keys and values of a snapshot's part with the manifest.
-func (m *Manifest) checkRecords(table *tableFile, part *PartInfo, pace func(bytes int) error) error {
+func checkRecords(m *Manifest, table *tableFile, part *PartInfo, pace func(bytes int) error) error {
 	sum := newPartSum()
 	err := table.eachNewest(part.span(), nil, pace, func(kv pair, deleted bool) error {
 		if deleted {

@@ -23,8 +23,8 @@ type tableFile struct {
 	size uint64
 }
 
-// openTable opens a table. The caller must close it.
-func (s *Store) openTable(path string) (*tableFile, error) {
+// openTable opens a table of a store. The caller must close it.
+func openTable(s *Store, path string) (*tableFile, error) {
 	file, err := s.fs.Open(path)
 	if err != nil {
 		return nil, err
@@ -33,7 +33,7 @@ func (s *Store) openTable(path string) (*tableFile, error) {
 	if err != nil {
 		return nil, errors.Join(err, file.Close())
 	}
-	reader, err := sstable.NewReader(context.Background(), readable, s.tables.MakeReaderOptions())
+	reader, err := sstable.NewReader(context.Background(), readable, optionsOf(s.tables).MakeReaderOptions())
 	if err != nil {
 		return nil, errors.Join(err, file.Close())
 	}

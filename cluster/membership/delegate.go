@@ -11,10 +11,16 @@ import (
 	"vertebra/storage/record"
 )
 
+// broadcastQueue is a [*memberlist.TransmitLimitedQueue]; see memberList for the reason.
+type broadcastQueue interface {
+	QueueBroadcast(memberlist.Broadcast)
+	GetBroadcasts(overhead, limit int) [][]byte
+}
+
 // publisher publishes this node's metadata and relays load reports. It implements memberlist.Delegate.
 type publisher struct {
 	table *table
-	queue memberlist.TransmitLimitedQueue
+	queue broadcastQueue
 
 	mu     sync.Mutex
 	card   nodeMeta
@@ -22,9 +28,7 @@ type publisher struct {
 }
 
 func newPublisher(c nodeMeta, t *table) *publisher {
-	v := &publisher{card: c, table: t}
-	v.queue.NumNodes, v.queue.RetransmitMult = t.live, 3
-	return v
+	return &publisher{card: c, table: t, queue: &memberlist.TransmitLimitedQueue{NumNodes: t.live, RetransmitMult: 3}}
 }
 
 // check returns an error if the metadata could exceed memberlist's size limit.

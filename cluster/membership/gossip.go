@@ -28,10 +28,20 @@ var ErrClosed = errors.New("membership: closed")
 
 var errForeignCluster = errors.New("the nodes there are of another cluster")
 
+// memberList is a [*memberlist.Memberlist]. Naming that type in a field would make every package that can reach a
+// Gossip compile the generic code of its queue again.
+type memberList interface {
+	Join(addresses []string) (int, error)
+	Ping(node string, at net.Addr) (time.Duration, error)
+	UpdateNode(timeout time.Duration) error
+	Leave(timeout time.Duration) error
+	Shutdown() error
+}
+
 // Gossip is a node's endpoint of the gossip protocol. It must be closed.
 type Gossip struct {
 	config    Config
-	list      *memberlist.Memberlist
+	list      memberList
 	ring      *memberlist.Keyring
 	table     *table
 	publisher *publisher

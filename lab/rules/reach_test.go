@@ -26,14 +26,15 @@ func compiledPackage(t *testing.T, path string) *types.Package {
 	return p
 }
 
-// pathTo returns the names of the fields and methods that lead from a type to the named one, or "" if none do.
+// pathTo returns the names of the fields and methods that lead from a type into a package, or "" if none do.
 func pathTo(goal string, from types.Type, seen map[types.Type]bool) string {
 	if seen[from] {
 		return ""
 	}
 	seen[from] = true
-	if from.String() == goal {
-		return goal
+	named, isNamed := types.Unalias(from).(*types.Named)
+	if isNamed && named.Obj().Pkg() != nil && named.Obj().Pkg().Path() == goal {
+		return goal + "." + named.Obj().Name()
 	}
 	for _, part := range partsOf(from) {
 		if rest := pathTo(goal, part.Type(), seen); rest != "" {
@@ -79,20 +80,25 @@ func partsOf(of types.Type) (parts []types.Object) {
 	return parts
 }
 
-// A package that can reach pebble.DB compiles Pebble's generic code again, and about fifty packages and tests use storage.
-func TestStorageHidesPebblesDatabase(t *testing.T) {
-	scope := compiledPackage(t, module+"/storage").Scope()
-	if pathTo(pebble.path+".WriteOptions", scope.Lookup("View").Type(), map[types.Type]bool{}) == "" {
-		t.Fatal("the search misses a type that a view reaches through its shard's store")
+// A package that can reach a generic type compiles its code again, and about fifty packages and tests use these two.
+func TestWidelyUsedPackagesHideGenericLibraries(t *testing.T) {
+	for path, library := range map[string]string{
+		"storage":            "github.com/cockroachdb/swiss", // Pebble's database reaches it through its cache
+		"cluster/membership": "github.com/google/btree",
+	} {
+		scope := compiledPackage(t, module+"/"+path).Scope()
+		seen := map[types.Type]bool{}
+		for _, name := range scope.Names() {
+			if !token.IsExported(name) {
+				continue
+			}
+			if chain := pathTo(library, scope.Lookup(name).Type(), seen); chain != "" {
+				t.Errorf("%s.%s -> %s: use an interface, or a function instead of a method", path, name, chain)
+			}
+		}
 	}
-	seen := map[types.Type]bool{}
-	for _, name := range scope.Names() {
-		if !token.IsExported(name) {
-			continue
-		}
-		if path := pathTo(pebble.path+".DB", scope.Lookup(name).Type(), seen); path != "" {
-			t.Errorf("storage.%s -> %s: use an interface of storage/handles.go, or a function instead of a method",
-				name, path)
-		}
+	view := compiledPackage(t, module+"/storage").Scope().Lookup("View").Type()
+	if pathTo(pebble.path, view, map[types.Type]bool{}) == "" {
+		t.Error("the search misses the types of Pebble that a view reaches through its shard's store")
 	}
 }

@@ -19,9 +19,10 @@ import (
 
 // Archive is an open directory or bucket. It is safe for concurrent use.
 type Archive struct {
-	store  retrier
-	keys   *sealed.Keyring
-	bucket *bucket // nil for a directory
+	store retrier
+	keys  *sealed.Keyring
+	// bucket is nil for a directory. As an interface, it keeps the S3 client's generic code out of other packages.
+	bucket Store
 	pace   func(ctx context.Context, bytes int) error
 }
 
@@ -45,7 +46,8 @@ func (a Archive) WithPace(pace func(ctx context.Context, bytes int) error) *Arch
 
 // VersioningWarning returns a message for the operator if deletions have turned out to free no space, or else "".
 func (a *Archive) VersioningWarning() string {
-	if a.bucket == nil || !a.bucket.versioned.Load() {
+	b, isBucket := a.bucket.(*bucket)
+	if !isBucket || !b.versioned.Load() {
 		return ""
 	}
 	return "the bucket is versioned, so deleted backups remain until a lifecycle rule expires noncurrent versions"

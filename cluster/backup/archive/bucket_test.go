@@ -42,7 +42,7 @@ func TestABucket(t *testing.T) {
 	for i := range many {
 		names = append(names, fmt.Sprintf("many/%04d", i))
 	}
-	check(t, root.bucket.removeBatch(t.Context(), names[:2]))
+	check(t, root.bucket.(*bucket).removeBatch(t.Context(), names[:2]))
 	check(t, root.store.remove(t.Context(), names[2:]...))
 	if left := must(root.store.list(t.Context(), "many")); len(left) > 0 {
 		t.Errorf("%d objects were not deleted", len(left))
