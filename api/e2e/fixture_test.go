@@ -19,6 +19,7 @@ import (
 	"vertebra/api/server/backend"
 	"vertebra/cluster"
 	"vertebra/cluster/clustertest"
+	"vertebra/lab/labdisk"
 )
 
 // Every server in this package is assembled here. A test of one request's rules uses newEdge over a cluster in memory.
@@ -100,7 +101,7 @@ func newSpine(t testing.TB) *spine {
 	services := api.NewNode()
 	config := services.Configure(cluster.Config{NodeID: "n1", Dir: t.TempDir(), Shards: 3})
 	if _, isTest := t.(*testing.T); isTest {
-		config.MemTableBytes = 4 << 20 // each start allocates a file of this size
+		config.MemTableBytes, config.FS = 4<<20, labdisk.ThinFS()
 	}
 	s := openSpine(t, services, clustertest.StartNode(t, config))
 	clustertest.Quiet(t, s.Node.Node)

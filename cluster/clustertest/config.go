@@ -13,15 +13,15 @@ import (
 	"vertebra/cluster"
 	"vertebra/consensus"
 	"vertebra/index"
+	"vertebra/lab/labdisk"
 	"vertebra/storage/record"
 	"vertebra/storage/sealed"
 )
 
-// NodeConfig returns the configuration of a standalone node. Its memtables are small, because each start allocates a
-// file of their size.
+// NodeConfig returns the configuration of a standalone node. Its cache and memtables are small.
 func NodeConfig(dir string) cluster.Config {
 	return cluster.Config{
-		NodeID: "n1", Dir: dir, CacheBytes: 8 << 20, MemTableBytes: 8 << 20,
+		NodeID: "n1", Dir: dir, FS: labdisk.ThinFS(), CacheBytes: 8 << 20, MemTableBytes: 8 << 20,
 		Profiles: map[record.Table]*index.Profile{record.Demographics: SearchProfile()},
 		Queries:  map[string]index.QueryMaker{"test": ParseQuery},
 	}

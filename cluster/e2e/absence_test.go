@@ -16,7 +16,6 @@ import (
 	"vertebra/cluster/shard"
 	"vertebra/lab/diskfault"
 	"vertebra/lab/labdisk"
-	"vertebra/storage"
 	"vertebra/storage/record"
 )
 
@@ -43,7 +42,7 @@ func startAbsence(t *testing.T) *absence {
 func (a *absence) configure(c *cluster.Config) {
 	CompactOften(c)
 	i := c.NodeID[1] - '1'
-	a.disks[i] = labdisk.New(storage.OSFS(), nil)
+	a.disks[i] = labdisk.New(labdisk.ThinFS(), nil)
 	c.Shards, c.ReadingCentres, c.FS, c.DiskFloorBytes = 1, []string{"dc-n4"}, a.disks[i].FS, 1<<20
 	c.Logger = slog.New(&a.snapshots)
 }

@@ -22,6 +22,7 @@ import (
 	"vertebra/cluster/jobs/jobapi"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/versions"
+	"vertebra/lab/testenv"
 	"vertebra/storage/record"
 )
 
@@ -220,7 +221,7 @@ func (s *storm) started(n *cluster.Node) {
 // With nodes that stop in the middle of their work, changes of leader and an archive that fails, a query either fails
 // or returns every shipped access once, and in the end all are in the archive once.
 func TestEveryAccessIsFoundOnceAfterFaults(t *testing.T) {
-	seeds, rounds := 2, 14
+	seeds, rounds := testenv.Size(1, 2), 14
 	if testing.Short() {
 		seeds, rounds = 1, 6
 	}
