@@ -154,7 +154,7 @@ func (r *historyRig) pointerRequests(p *historyPatient, add addRequest) {
 		replaces := `[{"code":"replaces","target":{"identifier":{"value":"` + p.pointer + `"}}}]`
 		return create("POST", emergencyPointer(p.number, "relatesTo", replaces))
 	})
-	add("DeletePointer", 200, 3, remove)
+	add("DeletePointer", 200, 4, remove)
 	add("CreatePointer, unless its identifier exists", 201, 3, func() recorded {
 		return create("POST", ownPointer(p.number, "masterIdentifier", `{"system":"urn:x","value":"new"}`), "If-None-Exist", "identifier=new")
 	}).then = func() { r.expect(remove(), 200) }

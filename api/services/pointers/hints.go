@@ -25,6 +25,13 @@ func hintFor(ids ...ID) *prefetch.Hint {
 	return &prefetch.Hint{Keys: keys}
 }
 
+// deletionHint lists the records that deleting a pointer reads.
+func deletionHint(id ID) *prefetch.Hint {
+	h := hintFor(id)
+	h.Keys = append(h.Keys, receiptKey("", id))
+	return h
+}
+
 // hint lists the records that storing a draft reads.
 func (d Draft) hint() *prefetch.Hint {
 	var ids []ID

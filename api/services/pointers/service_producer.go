@@ -137,7 +137,7 @@ func (s *producer) DeletePointer(ctx context.Context, r *vertebrav1.DeletePointe
 		if err != nil {
 			return fhir.Response{}, err
 		}
-		return runProcedure(prefetch.With(ctx, hintFor(id)), c, NewDeletion(id, c.Request().ResourceID(r.GetId(), nil)))
+		return runProcedure(prefetch.With(ctx, deletionHint(id)), c, NewDeletion(id, c.Request().ResourceID(r.GetId(), nil)))
 	})
 }
 
